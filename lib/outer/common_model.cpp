@@ -182,8 +182,7 @@ bool CommonModel::take_adaptive(const Part& moves, const OwnMoves& own) {
   const Gains::Arrays& arrays = arrays_of(moves.elements());
   if (own.squares.size() != arrays.size()) fail(Status::corrupt, "a move has other arrays than the common model");
   const std::size_t fragment = state_.gains.fragment_of(moves.elements());
-  const OuterRule rule =
-      state_.blends ? state_.gains.warming(*rule_, fragment, static_cast<double>(own.steps)) : *rule_;
+  const OuterRule rule = state_.blends ? state_.gains.damped(*rule_, fragment, own) : *rule_;
   const bool diverges = state_.gains.brake_if_diverging(fragment, own);
   std::vector<Gains::Products> products(arrays.size());
   for (std::size_t i = 0; i < arrays.size(); ++i) {

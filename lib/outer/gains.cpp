@@ -25,18 +25,27 @@ constexpr double kMostSlope = 2;
 // Under a linear warm-up a length is at most three times the mean of the earlier lengths.
 constexpr double kJump = 4;
 constexpr double kBrake = 0.25;
-// Early moves are long and soon out of date, so a momentum of them overshoots.
-constexpr double kWarmUpSteps = 360;
 // Until the gains have grown, only the kept share brings a move along few directions to the model. A share that stays
 // longer delays the training of attention.
 constexpr double kBlendSteps = 180;
-// Gains grow by exchanges, so a long period must not end the warm-up at once.
+// Gains grow by exchanges, so a long period must not end the blend at once.
 constexpr double kMaxStepsOfExchange = 30;
 // The first share exceeds what a plain mean would bring, since the same exchange may still lower the gain.
 constexpr double kFirstShare = 1.3;
+// The moves of a long training shrink, too, but slowly. Such a training ends with a larger error if its first moves
+// lose their momentum.
+constexpr double kLengthOfFullMomentum = 0.8;
 
 double sum_of(const std::vector<double>& values) noexcept {
   return std::accumulate(values.begin(), values.end(), 0.0);
+}
+
+/// The newest move keeps its weight in the step.
+OuterRule with_less_momentum(const OuterRule& rule, double factor) noexcept {
+  OuterRule less = rule;
+  less.beta *= factor;
+  less.alpha *= (1 + rule.beta) / (1 + less.beta);
+  return less;
 }
 
 double cosine_of(const Gains::Products& of) noexcept {
@@ -97,17 +106,22 @@ double Gains::age_in_steps(std::size_t fragment, double steps) const noexcept {
   return single_steps + (exchanges - single_steps) * std::min(steps, kMaxStepsOfExchange);
 }
 
-OuterRule Gains::warming(const OuterRule& rule, std::size_t fragment, double steps) const noexcept {
-  OuterRule warm = rule;
-  warm.beta *= std::min(age_in_steps(fragment, steps) / kWarmUpSteps, 1.0);
-  warm.alpha *= (1 + rule.beta) / (1 + warm.beta);
-  return warm;
+// The moves of a short training shrink fast, with its learning rate. The momentum of the long first moves would then
+// overshoot, and the ranks could no longer mend that.
+OuterRule Gains::damped(const OuterRule& rule, std::size_t fragment, const OwnMoves& own) const noexcept {
+  if (age_in_steps(fragment, static_cast<double>(own.steps)) >= kBlendSteps) return rule;
+  const History& history = fragments_[fragment].history;
+  if (history.exchanges == 0) return with_less_momentum(rule, 0);
+  const double relative_length = std::sqrt(sum_of(own.squares)) * history.exchanges / history.sum;
+  return with_less_momentum(rule, std::min(1.0, relative_length / kLengthOfFullMomentum));
 }
 
-// The division undoes the amplification, so what is kept reaches the model about as under a plain mean.
+// The division undoes the amplification, so what is kept reaches the model about as under a plain mean. The length of
+// the moves is not yet known here.
 float Gains::kept_share(const OuterRule& rule, std::size_t fragment, std::size_t array, double steps) const noexcept {
-  const OuterRule warm = warming(rule, fragment, steps);
-  const double amplification = warm.alpha * static_cast<double>(fragments_[fragment].gains[array]) / (1 - warm.beta);
+  const Fragment& of = fragments_[fragment];
+  const OuterRule expected = with_less_momentum(rule, of.history.exchanges == 0 ? 0 : 1);
+  const double amplification = expected.alpha * static_cast<double>(of.gains[array]) / (1 - expected.beta);
   const double fade = std::max(1 - age_in_steps(fragment, steps) / kBlendSteps, 0.0);
   return static_cast<float>(std::min(fade * kFirstShare / amplification, 1.0));
 }

@@ -63,13 +63,14 @@ class Gains {
   [[nodiscard]] const Arrays& arrays(std::size_t fragment) const noexcept { return fragments_[fragment].arrays; }
   [[nodiscard]] std::span<const float> of(std::size_t fragment) const noexcept { return fragments_[fragment].gains; }
 
-  // The next two functions are for steps that blend. The ranks take `steps` steps between two exchanges.
-  /// How much of what orthogonalising drops an array keeps in the fragment's next exchange, from 0 to 1.
+  // The next two functions are for steps that blend.
+  /// How much of what orthogonalising drops an array keeps in the fragment's next exchange, from 0 to 1. The ranks take
+  /// `steps` steps between two exchanges.
   [[nodiscard]] float kept_share(const OuterRule& rule, std::size_t fragment, std::size_t array,
                                  double steps) const noexcept;
-  /// The rule of the fragment's next exchange while the momentum warms up. The newest move has the same weight in the
-  /// step as under `rule`.
-  [[nodiscard]] OuterRule warming(const OuterRule& rule, std::size_t fragment, double steps) const noexcept;
+  /// Returns `rule`, with less momentum if this is an early exchange whose moves are far shorter than the earlier moves.
+  /// Must be called before brake_if_diverging(), which adds these moves to the history.
+  [[nodiscard]] OuterRule damped(const OuterRule& rule, std::size_t fragment, const OwnMoves& own) const noexcept;
 
   /// Begins a fragment's step. Returns true if the training diverges: this step and all later steps are then smaller.
   bool brake_if_diverging(std::size_t fragment, const OwnMoves& own) noexcept;

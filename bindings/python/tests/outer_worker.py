@@ -82,6 +82,7 @@ def follows_the_formulas():
         train(model, outer, range(9))
     common = [each.detach().clone() for each in by_hand.parameters()]
     momenta, gains = [torch.zeros_like(each) for each in common], [1.0] * len(common)
+    lengths: list[float] = []
     for step in range(9):
         local_step(by_hand, step)
         if step % 3 != 2:
@@ -89,10 +90,11 @@ def follows_the_formulas():
         owns = [each.data - before for each, before in zip(by_hand.parameters(), common)]
         squares = [float(mean_of(each.square().sum())) for each in owns]
         moves = [mean_of(each) for each in owns]
-        age = step - 2
-        momentum = 0.65 * age / 360
+        length = sum(squares) ** 0.5
+        momentum = 0.65 * min(length * len(lengths) / (0.8 * sum(lengths)), 1) if lengths else 0
         rate = 1.2 * 1.65 / (1 + momentum)
-        kept = min(1.3 * (1 - age / 180) * (1 - momentum) / (rate * gains[0]), 1)
+        kept = min(1.3 * (1 - (step - 2) / 180) / (gains[0] * (1.2 / 0.35 if lengths else rate)), 1)
+        lengths.append(length)
         moves[0] = flattened(moves[0]).lerp(moves[0], kept)  # The second layer has a single row.
         whole = torch.cat([each.flatten() for each in moves])
         least_bound = min(bound_of(sum(squares), whole), 2 * rate / (1 - momentum))

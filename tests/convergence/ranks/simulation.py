@@ -11,7 +11,7 @@ from .training import Exchange, Layout
 
 RATE, MOMENTUM = 1.2, 0.65
 PULL = 0.07
-WARM_UP_STEPS, BLEND_STEPS = 360, 180
+BLEND_STEPS = 180
 TINY = 1e-30
 
 
@@ -57,7 +57,7 @@ class OuterSteps(Exchange):
         self._residuals = torch.zeros_like(models)
         self.gains = torch.ones(len(layout.sizes))
         self.steps = 0  # since the last exchange
-        self.exchanges = 0
+        self.lengths: list[float] = []  # of the ranks' own moves in each exchange
         self.largest_beta = 0.0
 
     def after_step(self, models: torch.Tensor, step: int, is_last: bool) -> None:
@@ -107,18 +107,21 @@ class OuterSteps(Exchange):
         if flushes:
             self.common += mean
             return
-        age = self.exchanges * min(self.steps, 30)
-        self.exchanges += 1
-        self.largest_beta = MOMENTUM * min(age / WARM_UP_STEPS, 1)
+        own_squares = self.sums(moves.square().mean(0))
+        length = float(own_squares.sum().sqrt())
+        fade = max(1 - len(self.lengths) * min(self.steps, 30) / BLEND_STEPS, 0)
+        relative_length = length * len(self.lengths) / (sum(self.lengths) + TINY)
+        self.largest_beta = MOMENTUM * (min(relative_length / 0.8, 1) if fade else 1)
         rate = RATE * (1 + MOMENTUM) / (1 + self.largest_beta)
-        shares = 1.3 * max(1 - age / BLEND_STEPS, 0) * (1 - self.largest_beta) / (rate * self.gains)
+        shares = 1.3 * fade / (self.gains * (RATE / (1 - MOMENTUM) if self.lengths else rate))
+        self.lengths.append(length)
         for tensor, share in zip(self.layout.tensors(mean).values(), shares.clamp(max=1), strict=True):
             matrix = tensor.view(len(tensor), -1)
             if min(matrix.shape) >= 8:
                 matrix.copy_(self.flattened(matrix).lerp(matrix, share))
         mean = through_codec(mean, self._owners_residual)
 
-        own_squares, mean_squares = self.sums(moves.square().mean(0)), self.sums(mean**2)
+        mean_squares = self.sums(mean**2)
         least_bound = self._bound(own_squares.sum(), mean_squares.sum()).clamp(max=2 * rate / (1 - self.largest_beta))
         bounds = self._bound(own_squares, mean_squares).maximum(least_bound)
         betas = self.adapt(self.cosines(mean, models), mean_squares).minimum(1 - 1 / bounds)

@@ -15,7 +15,7 @@ Sides vectors_only() {
 }
 
 /// A rank's move in a period. Each rank keeps a direction of its own. The first array turns back in every period,
-/// and all ranks move the last array alike.
+/// and all ranks move the last array alike. Every fourth move is short.
 Floats unlike_move(const Sides& model, int rank, int period) {
   Floats move = normal_values(7, rank, 0, count_in(model));
   const Floats noise = normal_values(8, rank, period, move.size());
@@ -25,6 +25,7 @@ Floats unlike_move(const Sides& model, int rank, int period) {
   }
   const Floats shared = normal_values(9, 0, 0, model.back()[0] * model.back()[1]);
   std::ranges::transform(shared, move.rbegin(), [](float each) { return each / 64; });
+  if (period % 4 == 3) std::ranges::transform(move, move.begin(), [](float each) { return each / 2; });
   return move;
 }
 
@@ -46,7 +47,7 @@ double dot(const Doubles& left, const Doubles& right) {
 class Oracle {
  public:
   explicit Oracle(Sides model, std::size_t fragments = 1, double start = 0)
-      : model_(std::move(model)), fragments_(fragments) {
+      : model_(std::move(model)), lengths_(fragments) {
     for (const auto& [rows, columns] : model_)
       arrays_.push_back({Doubles(rows * columns, start), Doubles(rows * columns)});
   }
@@ -58,18 +59,22 @@ class Oracle {
   /// The fragments have equally many arrays.
   Oracle& train(int ranks, std::pair<int, int> periods, int every) {
     for (int period = periods.first; period < periods.second; ++period) {
-      const double age = blends_ ? age_ : 360;
+      const double fade = blends_ ? std::max(1 - age_ / 180.0, 0.0) : 0;
       age_ += std::min(every, 30);
-      const double momentum = 0.65 * std::min(age / 360, 1.0);
-      const double rate = 1.2 * 1.65 / (1 + momentum);
-      find_means(ranks, period, 1.3 * std::max(1 - age / 180, 0.0) * (1 - momentum) / rate);
-      const std::size_t each = arrays_.size() / fragments_;
-      for (std::size_t first = 0; first < arrays_.size(); first += each) {
-        const std::span<Array> fragment = std::span(arrays_).subspan(first, each);
+      find_means(ranks, period, 1.3 * fade / (exchanges_ == 0 ? 1.2 * 1.65 : 1.2 / 0.35));
+      const std::size_t each = arrays_.size() / lengths_.size();
+      for (std::size_t k = 0; k < lengths_.size(); ++k) {
+        const std::span<Array> fragment = std::span(arrays_).subspan(k * each, each);
+        const double length = length_of(fragment);
+        const double damping = exchanges_ == 0 ? 0 : std::min(length / (0.8 * lengths_[k] / exchanges_), 1.0);
+        lengths_[k] += length;
+        const double momentum = fade > 0 ? 0.65 * damping : 0.65;
+        const double rate = 1.2 * 1.65 / (1 + momentum);
         const double least_bound = std::min(bound_of(fragment, every), 2 * rate / (1 - momentum));
         for (Array& array : fragment)
           array.step(std::max(bound_of({&array, 1}, every), least_bound), ranks, rate, momentum);
       }
+      ++exchanges_;
     }
     return *this;
   }
@@ -100,6 +105,12 @@ class Oracle {
       }
     }
   };
+
+  static double length_of(std::span<const Array> arrays) {
+    double squares = 0;
+    for (const Array& each : arrays) squares += each.own_squares;
+    return std::sqrt(squares);
+  }
 
   static double bound_of(std::span<const Array> arrays, int every) {
     double own = 0;
@@ -133,10 +144,11 @@ class Oracle {
   }
 
   Sides model_;
-  std::size_t fragments_;
+  Doubles lengths_;  // For each fragment: the sum over the earlier exchanges.
   std::vector<Array> arrays_;
   bool blends_ = true;
   int age_ = 0;
+  int exchanges_ = 0;
 };
 
 constexpr int kPeriods = 7;
@@ -165,7 +177,7 @@ TEST_CASE("outer=adaptive follows its formulas, by messages and in shared memory
   }
 }
 
-TEST_CASE("the kept share fades, and the warm-up of the momentum ends") {
+TEST_CASE("the kept share fades, and only early short moves damp the momentum") {
   const Floats found = on_ranks(3, "node=off outer=adaptive every=50", [&](goss_comm* comm, int rank) {
     Trainee own(make_packed(comm, small_model()), count_in(small_model()), rank);
     own.flush();
@@ -175,7 +187,7 @@ TEST_CASE("the kept share fades, and the warm-up of the momentum ends") {
   CHECK(relative_error(found, Oracle(small_model()).train(3, {0, 15}, 50).common()) < 1e-4);
 }
 
-TEST_CASE("under blend=off nothing warms up, and nothing is kept") {
+TEST_CASE("under blend=off nothing is damped, and nothing is kept") {
   const Doubles wanted = Oracle(small_model()).without_blend().train(3, {0, kPeriods}, 30).common();
   CHECK(relative_error(trained(3, "node=off outer=adaptive:blend=off", small_model(), 30), wanted) < 1e-4);
 }

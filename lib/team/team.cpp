@@ -6,7 +6,6 @@
 #include "gossamer/gossamer.h"
 #include "lib/gossip/survivors.hpp"
 #include "lib/team/proxies.hpp"
-
 #include "transport/carrier.hpp"
 
 namespace gossamer {

@@ -8,13 +8,6 @@
 namespace gossamer {
 namespace {
 
-/// Waits for the exchange that is under way, if any is.
-Task arrive(CoroutineHome& /*home*/, std::optional<Task>& under_way) {
-  if (!under_way) co_return;
-  co_await under_way->joined();
-  under_way.reset();
-}
-
 std::vector<Gains::Arrays> arrays_of_fragments(const Plan& plan, const OuterRule& rule) {
   const std::size_t count = plan.team().gossip.fragments;
   const Shape shape{CommonModel::precision_for(plan.shape().dtype), plan.shape().dims};
@@ -200,8 +193,7 @@ void Fragments::start(Call& call, const Fragment& fragment, const CommonModel::P
     late_.enter(Stage::owed, number_of(fragment));
   }
   begin_call(fragment);
-  uncounted_ = &fragment.plan->call();
-  under_way_.emplace(exchange_late(fragment, exchange)).start();
+  background_.start(exchange_late(fragment, exchange), fragment.plan->call());
 }
 
 /// Moves the common model by m, and turns x' into the correction.
@@ -215,40 +207,19 @@ void Fragments::take_late(const Fragment& fragment) {
   late_.enter(Stage::arrived, number_of(fragment));
 }
 
-/// Outlives the call that starts it, so no job of the engine sees its failure. The model is not touched.
+/// The model is not touched.
 Task Fragments::exchange_late(const Fragment& fragment, Exchange exchange) {
-  Engine& engine = *plan_.team().engine;
-  engine.hold();
-  try {
-    co_await fragment.plan->counted(fragment.outer_step->average(exchange), exchange.refusal);
-    if (!shrinks()) take_late(fragment);
-  } catch (const Error& error) {
-    failure_ = std::current_exception();
-    if (!is_about_data(error)) engine.tell_others(error.status(), error.what());
-  } catch (...) {
-    failure_ = std::current_exception();
-    engine.tell_others_of_exception();
-  }
-  engine.release();
-}
-
-void Fragments::wait() {
-  const std::lock_guard lock(waiting_);
-  if (!under_way_) return;
-  const TimeBlocked::Span blocked(plan_.team().observations->blocked);
-  // Not in home_, where the driving thread may be making frames.
-  CoroutineHome home;
-  plan_.team().engine->run(home, arrive(home, under_way_));
+  co_await fragment.plan->counted(fragment.outer_step->average(exchange), exchange.refusal);
+  if (!shrinks()) take_late(fragment);
 }
 
 /// If there is anything to apply. What a failed exchange should have carried is still part of x − a.
 Task Fragments::apply(Call& call, const CallData& model) {
   if (owed() && owed_ == nullptr) begin_again(call, model, *late_fragment());
-  co_await arrive(call, under_way_);
-  if (uncounted_ != nullptr) call.add(*std::exchange(uncounted_, nullptr));
+  co_await background_.arrive(call);
   const Fragment* const begun = std::exchange(owed_, nullptr);
   if (begun != nullptr) late_.stage = Stage::none;
-  if (failure_) std::rethrow_exception(std::exchange(failure_, nullptr));
+  if (const std::exception_ptr failure = background_.take_failure()) std::rethrow_exception(failure);
   const Stopwatch watch(call.time.decode);
   if (begun != nullptr) take_late(*begun);
   if (model.refusal) co_return;  // The data are not the model, so a later call applies the correction.

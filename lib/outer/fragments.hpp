@@ -1,9 +1,9 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <vector>
 
+#include "lib/outer/background_exchange.hpp"
 #include "lib/outer/model_exchange.hpp"
 #include "lib/outer/outer_step.hpp"
 
@@ -34,21 +34,19 @@ class Fragments final : public ModelExchange {
   /// It needs no wait().
   [[nodiscard]] std::optional<MixRanges> ranges(std::uint64_t call) const noexcept;
   [[nodiscard]] MoveJournal* journal() noexcept override { return &journal_; }
-  /// Blocks until no exchange is under way; the call that applies it hears of a failure. Not for the driving thread,
-  /// and not during a call. Due before add_residual() and the destructor.
-  void wait();
+  /// It is also due before add_residual().
+  void wait() override { background_.wait(); }
 
   /// The state has no traces of an owed exchange. So saving needs no wait() under on_failure=shrink. Otherwise wait()
-  /// is due first, and before a load also forget_exchange().
+  /// is due first, and before a load also forget_late_exchange().
   [[nodiscard]] GossipState state() override;
   /// Names each algorithm that some fragment takes.
   [[nodiscard]] std::string describe_algorithm() const;
   /// Adds the residuals of the elements from number `first` on.
   void add_residual(std::span<float> out, std::size_t first) const;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return memory_bytes_; }
-  /// After wait(): forgets how the last exchange has ended, since its state is replaced.
-  void forget_exchange() noexcept {
-    failure_ = nullptr;
+  void forget_late_exchange() noexcept override {
+    background_.take_failure();
     owed_ = nullptr;
     has_applied_ = false;
   }
@@ -107,10 +105,7 @@ class Fragments final : public ModelExchange {
   double share_made_ = 1;           // See MixStep.
   const Fragment* owed_ = nullptr;  // It is null unless this object has begun the owed exchange.
   BeforeOwed before_owed_;
-  std::optional<Task> under_way_;
-  const Call* uncounted_ = nullptr;  // the last late exchange, until a call has counted its traffic
-  std::exception_ptr failure_;       // of that exchange
-  std::mutex waiting_;               // the tensors of a Bucket may wait in several threads
+  BackgroundExchange background_{plan_.team()};
   std::size_t memory_bytes_ = 0;
 };
 

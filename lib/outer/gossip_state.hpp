@@ -25,10 +25,13 @@ struct GossipState {
   /// These parts are of use only to the rank that has saved them.
   struct Own {
     Memory method{};     ///< See Mixer::state().
+    MutableBytes late_round{};  ///< What a late round has changed, in the common model's precision. See LateRounds.
     Memory isotropic{};  ///< See IsotropicMean::state(). The model is exchanged whole.
     std::vector<Fragment> fragments{};
 
-    [[nodiscard]] bool empty() const noexcept { return method.empty() && isotropic.empty() && fragments.empty(); }
+    [[nodiscard]] bool empty() const noexcept {
+      return method.empty() && late_round.empty() && isotropic.empty() && fragments.empty();
+    }
     /// Whether a rank can go on without these parts, while other ranks keep theirs.
     [[nodiscard]] bool has_only_residuals() const noexcept {
       const auto has_codec_memory = [](const Fragment& each) { return !each.codec.empty() || !each.isotropic.empty(); };

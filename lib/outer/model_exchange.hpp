@@ -23,6 +23,16 @@ class ModelExchange {
   [[nodiscard]] virtual bool can_defer() const noexcept { return false; }
   /// Ends a deferred run() that has succeeded.
   virtual void commit() {}
+
+  // Under late= an exchange goes on between two calls.
+  /// Blocks until no exchange is under way. The call that applies the exchange hears of a failure. Not for the driving
+  /// thread, and not during a call. It is due before the next two functions, before state(), and before the destructor.
+  virtual void wait() {}
+  /// Adds what a round between neighbours has changed, unless a call has applied that.
+  virtual void add_late_round(MutableBytes /*model*/) const noexcept {}
+  /// Forgets how the last exchange has ended, since the model or the state is replaced.
+  virtual void forget_late_exchange() noexcept {}
+
   /// Null if rounds are all-reduces.
   [[nodiscard]] virtual Mixer* mixer() const noexcept { return nullptr; }
   /// Null unless the exchange has a CommonModel, and moves it by the outer optimiser. Otherwise Gossip does that.

@@ -4,7 +4,6 @@
 
 #include "lib/outer/fragments.hpp"
 #include "lib/state/other_owner.hpp"
-#include "lib/tensor/late_exchange.hpp"
 
 namespace gossamer {
 namespace {
@@ -444,8 +443,7 @@ Checkpoint::GossipFit Checkpoint::prepare_gossip_for(const SavedState& saved, co
 
 void Checkpoint::take_gossip(const SavedState& saved, const Origin& from, GossipFit fit) const {
   if (fit == GossipFit::none) return;
-  if (Fragments* const parts = mixed_.gossip()->fragments()) parts->forget_exchange();
-  if (LateExchange* const late = mixed_.gossip()->late_exchange()) late->forget_result();
+  mixed_.gossip()->forget_late_exchange();
   GossipState state = gossip_state();
   const GossipReader reader = gossip_reader(saved, from, mixed_);
   std::ranges::fill(take_added_span(state, mixed_.mixer(), reader), 0.0F);

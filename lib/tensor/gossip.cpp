@@ -8,7 +8,7 @@
 #include "lib/outer/fragments.hpp"
 #include "lib/outer/whole_model.hpp"
 #include "lib/tensor/host_exchange.hpp"
-#include "lib/tensor/late_exchange.hpp"
+#include "lib/tensor/late_rounds.hpp"
 #include "lib/tensor/mean_exchange.hpp"
 #include "lib/tensor/neighbour_exchange.hpp"
 
@@ -44,7 +44,7 @@ std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerpri
     std::unique_ptr<ModelExchange> rounds = make_rounds(plan, method, fingerprint);
     if (std::string warning = rounds->mixer()->warning(); !warning.empty()) team.warn_once(std::move(warning));
     if (team.gossip.late == 0) return rounds;
-    return std::make_unique<LateExchange>(plan, std::move(rounds));
+    return std::make_unique<LateRounds>(plan, std::move(rounds));
   }
   if (std::holds_alternative<MeanOfGroup>(method.kind)) return std::make_unique<GroupMean>(plan);
   const std::optional<OuterRule> rule = outer_rule(outer, team.size);
@@ -76,12 +76,8 @@ Gossip::Gossip(Plan& plan, GossipRounds& rounds, std::string_view outer)
 }
 
 void Gossip::go_on_from(MutableBytes model) noexcept {
-  if (LateExchange* const late = late_exchange()) late->forget_result();
+  forget_late_exchange();
   if (common_) common_->follow(CommonModel::Step::flush, {plan_.shape().dtype, model});
-}
-
-LateExchange* Gossip::late_exchange() const noexcept {
-  return dynamic_cast<LateExchange*>(exchange_.get());
 }
 
 Fragments* Gossip::fragments() const noexcept {

@@ -11,7 +11,6 @@
 namespace gossamer {
 
 class Fragments;
-class LateExchange;
 
 /// What a tensor knows of its gossip rounds even after it has forgotten its Gossip.
 struct GossipRounds {
@@ -36,11 +35,12 @@ class Gossip {
   /// Says that `model` replaces the model of the last round, and is no step of the training.
   void go_on_from(MutableBytes model) noexcept;
 
-  /// Null unless late= is set between neighbours.
-  [[nodiscard]] LateExchange* late_exchange() const noexcept;
   /// Null unless fragments= or late= is set under mixing=mean.
   [[nodiscard]] Fragments* fragments() const noexcept;
   /// See ModelExchange.
+  void wait() { exchange_->wait(); }
+  void add_late_round(MutableBytes model) const noexcept { exchange_->add_late_round(model); }
+  void forget_late_exchange() noexcept { exchange_->forget_late_exchange(); }
   [[nodiscard]] bool can_defer() const noexcept { return exchange_->can_defer(); }
   void commit() { exchange_->commit(); }
   [[nodiscard]] Mixer* mixer() const noexcept { return exchange_->mixer(); }

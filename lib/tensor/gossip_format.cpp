@@ -15,6 +15,7 @@ void visit_gossip(const GossipState& state, GossipParts parts, File& file) {
   const auto floats = [&](std::span<float> values) { file.plain(std::as_writable_bytes(values)); };
   if (parts == GossipParts::all) {
     std::ranges::for_each(state.own.method, floats);
+    file.plain(state.own.late_round);
     std::ranges::for_each(state.own.isotropic, floats);
     for (const GossipState::Fragment& fragment : state.own.fragments) {
       floats(fragment.residual);

@@ -5,7 +5,6 @@
 #include "lib/gossip/survivors_sum.hpp"
 #include "lib/outer/fragments.hpp"
 #include "lib/plan/tensor_memory.hpp"
-#include "lib/tensor/late_exchange.hpp"
 
 namespace gossamer {
 namespace {
@@ -122,9 +121,14 @@ std::optional<MixStep> Tensor::count_mix() {
   return is_due ? std::optional(step) : std::nullopt;
 }
 
+Gossip* Tensor::mixed_by() const {
+  if (!role_.bucket) return gossip();
+  return role_.bucket->is_sealed() ? role_.bucket->vector().gossip() : nullptr;
+}
+
 Fragments* Tensor::fragments() const {
-  if (role_.bucket) return role_.bucket->is_sealed() ? role_.bucket->vector().fragments() : nullptr;
-  return gossip_ ? gossip_->fragments() : nullptr;
+  const Gossip* const mixed = mixed_by();
+  return mixed != nullptr ? mixed->fragments() : nullptr;
 }
 
 MoveJournal* Tensor::journal() const {
@@ -135,14 +139,11 @@ MoveJournal* Tensor::journal() const {
 
 void Tensor::wait_for_exchange() const {
   if (team().gossip.late == 0) return;
-  if (Fragments* const parts = fragments()) parts->wait();
-  after_late_round();
+  if (Gossip* const mixed = mixed_by()) mixed->wait();
 }
 
-LateExchange* Tensor::after_late_round() const {
-  LateExchange* const late = gossip_ ? gossip_->late_exchange() : nullptr;
-  if (late != nullptr) late->wait();
-  return late;
+void Tensor::wait_for_round() const {
+  if (team().gossip.between_neighbours) wait_for_exchange();
 }
 
 void Tensor::forget_gossip() {
@@ -164,7 +165,8 @@ void Tensor::set_outer(std::string_view outer, FunctionRef<void()> then) {
 // ---- The mean of the models -----------------------------------------------------------------------------------------
 
 void Tensor::find_mean(MutableBytes model, SumOverRanks sum) {
-  if (const LateExchange* const late = after_late_round()) late->add_result(model);
+  wait_for_round();
+  if (gossip_) gossip_->add_late_round(model);
   const bool is_finite = take_weighted_mean(shape().dtype, model, weight(), sum);
   if (!is_finite && team().config.nonfinite_is_error)
     fail(Status::numeric, "the mean of '", name(), "' is not finite: a rank's model has NaN or Inf");
@@ -254,7 +256,7 @@ void Tensor::end_gossip() noexcept {
 // ---- Between calls --------------------------------------------------------------------------------------------------
 
 double Tensor::weight() const {
-  after_late_round();
+  wait_for_round();
   if (mailbox_) return mailbox_->weight();
   return mixer() != nullptr ? mixer()->weight() : 1;
 }
@@ -264,7 +266,7 @@ std::size_t Tensor::memory_bytes() const noexcept {
 }
 
 std::string Tensor::describe() const {
-  after_late_round();
+  wait_for_round();
   std::string text = plan_.describe();
   const auto add = [&](const std::string& more) {
     if (!more.empty()) text += (text.empty() ? "" : ", ") + more;

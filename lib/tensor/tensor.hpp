@@ -120,8 +120,10 @@ class Tensor {
  private:
   [[nodiscard]] TensorFacts facts();
   Task mix_if_due(CallData model);
-  /// Waits for the late round between neighbours. Null if the tensor makes no such rounds.
-  LateExchange* after_late_round() const;
+  /// The gossip of this tensor, or of its bucket's vector. May be null.
+  [[nodiscard]] Gossip* mixed_by() const;
+  /// Waits only between neighbours, where a late round uses the mixer and changes the model's mean.
+  void wait_for_round() const;
   void open_mailbox(const CallData& model);
   Task push_model(CallData model);
   Task pull_models(CallData model, int& messages);

@@ -1,4 +1,4 @@
-#include "lib/tensor/late_exchange.hpp"
+#include "lib/tensor/late_rounds.hpp"
 
 #include <algorithm>
 #include <array>
@@ -26,23 +26,22 @@ void by_precise_blocks(DType type, MutableBytes values, DType precision, const W
 
 }  // namespace
 
-LateExchange::LateExchange(Plan& plan, std::unique_ptr<ModelExchange> rounds)
+LateRounds::LateRounds(Plan& plan, std::unique_ptr<ModelExchange> rounds)
     : plan_(plan),
       rounds_(std::move(rounds)),
       precision_(CommonModel::precision_for(plan.shape().dtype)),
       copy_(plan.shape().bytes()),
-      result_(plan.shape().count() * size_of(precision_) / sizeof(float)),
-      background_(*plan.team().engine, plan.name()) {}
+      result_(plan.shape().count() * size_of(precision_)),
+      round_call_(*plan.team().engine, plan.name()) {}
 
-Task LateExchange::run(Call& call, const CallData& model, MixStep step) {
-  co_await arrive(call);
-  if (!std::exchange(is_counted_, true)) call.add(background_);
-  const std::exception_ptr failure = std::exchange(failure_, nullptr);
+Task LateRounds::run(Call& call, const CallData& model, MixStep step) {
+  co_await background_.arrive(call);
+  const std::exception_ptr failure = background_.take_failure();
   plan_.team().expect_working();
   if (!model.refusal) {  // Otherwise the data are not the model, and a later call applies the result.
     const Stopwatch watch(call.time.decode);
-    add_result({model.data, copy_.size()});
-    forget_result();
+    add_late_round({model.data, copy_.size()});
+    clear_result();
   }
   // Ranks that are no neighbours of a NaN go on. So this rank makes the round that is due, even after a failure.
   const GossipChoice& choice = plan_.team().gossip;
@@ -56,79 +55,60 @@ Task LateExchange::run(Call& call, const CallData& model, MixStep step) {
   if (failure) std::rethrow_exception(failure);
 }
 
-Task LateExchange::arrive(CoroutineHome& /*home*/) {
-  if (!under_way_) co_return;
-  co_await under_way_->joined();
-  under_way_.reset();
-}
-
-void LateExchange::wait() {
-  const std::lock_guard lock(waiting_);
-  if (!under_way_) return;
-  const TimeBlocked::Span blocked(plan_.team().observations->blocked);
-  CoroutineHome home;  // The driving thread may be making frames in the calls.
-  plan_.team().engine->run(home, arrive(home));
-}
-
-void LateExchange::begin(Tag tag, const CallData& model, MixStep step) {
+void LateRounds::begin(Tag tag, const CallData& model, MixStep step) {
   if (!model.refusal) {
     std::copy_n(model.data, copy_.size(), copy_.begin());
     add_copy_to_result(-1);
   }
-  background_.begin("gossip", tag, Needs::neighbours);
-  is_counted_ = false;
-  under_way_.emplace(make_round(background_, model.refusal, step)).start();
+  round_call_.begin("gossip", tag, Needs::neighbours);
+  background_.start(make_round(round_call_, model.refusal, step), round_call_);
 }
 
-/// Outlives the call that starts it, so no job of the engine sees its failure.
-Task LateExchange::make_round(Call& call, DataRefusal refusal, MixStep step) {
-  call.engine.hold();
+/// The call with a refusal has failed already, and has left the last result.
+Task LateRounds::make_round(Call& call, DataRefusal refusal, MixStep step) {
   const CallData copy{copy_.data(), refusal};
   try {
     co_await rounds_->run(call, copy, step);
     add_copy_to_result(1);
   } catch (const Error& error) {
-    if (!is_about_data(error)) call.engine.tell_others_of_exception();
-    if (!refusal) {  // The call with the refusal has failed already, and has left the last result.
-      forget_result();
-      failure_ = std::current_exception();
-    }
-  } catch (...) {
-    call.engine.tell_others_of_exception();
-    failure_ = std::current_exception();
+    if (!refusal) clear_result();
+    if (!refusal || !is_about_data(error)) throw;
   }
-  call.engine.release();
 }
 
-void LateExchange::add_copy_to_result(double factor) noexcept {
-  const MutableBytes result = std::as_writable_bytes(std::span(result_));
+void LateRounds::add_copy_to_result(double factor) noexcept {
+  const MutableBytes result(result_);
   by_precise_blocks(plan_.shape().dtype, copy_, precision_, [&](MutableBytes, MutableBytes block, std::size_t at) {
     kernels::add_scaled(precision_, result.subspan(at, block.size()), block, factor);
   });
 }
 
-void LateExchange::add_result(MutableBytes model) const noexcept {
+void LateRounds::add_late_round(MutableBytes model) const noexcept {
   const DType type = plan_.shape().dtype;
-  const Bytes result = std::as_bytes(std::span(result_));
+  const Bytes result(result_);
   by_precise_blocks(type, model, precision_, [&](MutableBytes part, MutableBytes block, std::size_t at) {
     kernels::add_scaled(precision_, block, result.subspan(at, block.size()), 1);
     convert_values(precision_, block, type, part);
   });
 }
 
-void LateExchange::forget_result() noexcept {
-  std::ranges::fill(result_, 0.0F);
-  failure_ = nullptr;
+void LateRounds::clear_result() noexcept {
+  std::ranges::fill(result_, std::byte{0});
 }
 
-GossipState LateExchange::state() {
+void LateRounds::forget_late_exchange() noexcept {
+  clear_result();
+  background_.take_failure();
+}
+
+GossipState LateRounds::state() {
   GossipState state = rounds_->state();
-  state.own.method.emplace_back(result_);
+  state.own.late_round = result_;
   return state;
 }
 
-std::size_t LateExchange::memory_bytes() const noexcept {
-  return rounds_->memory_bytes() + copy_.size() + result_.size() * sizeof(float);
+std::size_t LateRounds::memory_bytes() const noexcept {
+  return rounds_->memory_bytes() + copy_.size() + result_.size();
 }
 
 }  // namespace gossamer

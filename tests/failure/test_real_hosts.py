@@ -178,8 +178,9 @@ class NumaNodes(unittest.TestCase):
                 expect(model, inputs.mean(axis=0))
                 return sums.tobytes()
 
+        configs = "", "codec=int8 mixing=choco", "codec=int8 mixing=mean node=on", "node=off topology=torus:2x3"
         for hosts in "aaaaaa", "aaabbb", "aaaabb":
-            for config in "", "codec=int8 mixing=choco", "codec=int8 mixing=mean node=on", "node=off topology=torus:2x3":
+            for config in configs:
                 with self.subTest(hosts=hosts, config=config):
                     self.assertEqual(len(set(run(6, functools.partial(body, hosts, config))[0])), 1)
 
@@ -217,7 +218,8 @@ class Limits(unittest.TestCase):
         def body(rank):
             self.limit_files(64 << 20)
             with gossamer.Comm() as comm:
-                with self.assertRaisesRegex(gossamer.Error, "has no shared memory" if rank else "67108864 .* ulimit -f"):
+                cause = "has no shared memory" if rank else "67108864 .* ulimit -f"
+                with self.assertRaisesRegex(gossamer.Error, cause):
                     comm.zeros(10 << 20)
                 comm.barrier()
 

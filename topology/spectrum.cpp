@@ -27,7 +27,16 @@ LaplacianRange laplacian_range(const Dimension& dimension) {
   if (dimension.direct || dimension.size == 2) return {ranks, ranks};
   const double angle = 2 * std::numbers::pi / ranks;
   const std::size_t half = dimension.size / 2;
-  return {2 - 2 * std::cos(angle), 2 - 2 * std::cos(angle * static_cast<double>(half))};
+  const std::vector<std::size_t> distances = dimension.distances();
+  const auto eigenvalue = [&](std::size_t waves) {  // The matrix is circulant, so its eigenvectors are waves.
+    double sum = 0;
+    for (const std::size_t distance : distances) sum += 2 - 2 * std::cos(angle * static_cast<double>(waves * distance));
+    return sum;
+  };
+  LaplacianRange range{eigenvalue(1), eigenvalue(half)};  // Without chords the eigenvalues ascend.
+  for (std::size_t waves = 1; dimension.has_chords && waves <= half; ++waves)
+    range = {std::min(range.second, eigenvalue(waves)), std::max(range.largest, eigenvalue(waves))};
+  return range;
 }
 
 // Eigen's solvers also instantiate all that eigenvectors need, which doubles the time to compile this file. The next

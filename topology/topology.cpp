@@ -56,6 +56,12 @@ std::uint64_t fingerprint_of(std::span<const Dimension> dimensions, std::span<co
 
 }  // namespace
 
+std::vector<std::size_t> Dimension::distances() const {
+  std::vector<std::size_t> all = {1};
+  while (has_chords && 2 * 3 * all.back() < size) all.push_back(3 * all.back());
+  return all;
+}
+
 std::string Dimension::describe() const {
   const std::string_view name = summed_by == SummedBy::nccl ? "nccl" : direct ? "direct" : "ring";
   return sentence(name, "(", size, ")");
@@ -178,15 +184,23 @@ std::vector<int> Topology::neighbours_along(std::span<const Dimension> dimension
   std::vector<int> ranks;
   for (const Dimension& dimension : dimensions) {
     const std::size_t mine = digit(rank, dimension);
-    const std::size_t last = dimension.size - 1;
-    const std::size_t skip = dimension.direct || last == 1 ? 1 : last - 1;  // A ring has only the first and last step.
-    for (std::size_t step = 1; step <= last; step += skip) {
-      ranks.push_back(peer(rank, dimension, (mine + step) % dimension.size));
+    const auto add = [&](std::size_t step) { ranks.push_back(peer(rank, dimension, (mine + step) % dimension.size)); };
+    if (dimension.direct || dimension.size == 2) {
+      for (std::size_t step = 1; step < dimension.size; ++step) add(step);
+      continue;
+    }
+    for (const std::size_t distance : dimension.distances()) {
+      add(distance);
+      add(dimension.size - distance);
     }
   }
   // No rank comes twice: neighbours along different dimensions differ from `rank` in different digits.
   std::sort(ranks.begin(), ranks.end());
   return ranks;
+}
+
+bool Topology::has_chords() const noexcept {
+  return std::ranges::any_of(gossip_dimensions_, &Dimension::has_chords);
 }
 
 std::size_t Topology::row_of(int rank) const {

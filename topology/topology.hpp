@@ -39,7 +39,10 @@ struct Dimension {
   /// By digit: the part of a tensor that the rank owns; they add up to 1. Empty: equal parts. Only for a direct
   /// dimension that is its topology's only one.
   std::vector<double> shares = {};
+  bool has_chords = false;  ///< In gossip a rank of this ring also has the neighbours 3, 9, 27, … places away.
 
+  /// Of a ring: a rank's neighbours are so many places away, in both directions. The first number is 1.
+  [[nodiscard]] std::vector<std::size_t> distances() const;
   /// "ring(4)"
   [[nodiscard]] std::string describe() const;
 };
@@ -164,6 +167,8 @@ class Topology {
   [[nodiscard]] std::uint64_t fingerprint() const noexcept { return fingerprint_; }
   /// Whether a rank's neighbours depend on order(). They do not in a graph that names the ranks themselves.
   [[nodiscard]] bool follows_order() const noexcept { return follows_order_; }
+  /// Whether a ring of this product has chords. No released version had any.
+  [[nodiscard]] bool has_chords() const noexcept;
   /// Whether order() would be another without the NUMA nodes, as it was in versions that did not know them.
   [[nodiscard]] bool is_reordered_by_numa() const noexcept { return is_reordered_by_numa_; }
 

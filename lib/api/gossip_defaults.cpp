@@ -35,9 +35,10 @@ std::string with_gossip_defaults(std::string config) {
   // A directed graph needs all its ranks, and most methods with a memory need a graph that stays.
   const bool may_change = (method == "average" || method == "push-sum") &&
                           name_given(config, "on_failure") != "continue" && name_given(config, "weights").empty();
-  const char* const usual = may_change ? "one-peer-exponential" : "hypercube";
+  const char* const usual = may_change ? "one-peer-exponential" : "hypercube:chords=on";
   const std::string graph = name_or("topology", method == "moshpit" ? "matching" : usual);
-  if (std::ranges::find(kWithOwnWeights, graph) == kWithOwnWeights.end()) name_or("weights", "lazy");
+  const bool has_own_weights = std::ranges::find(kWithOwnWeights, graph) != kWithOwnWeights.end();
+  if (!has_own_weights && method != "pairwise") name_or("weights", "lazy");
   return config;
 }
 

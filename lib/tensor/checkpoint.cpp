@@ -92,10 +92,11 @@ std::span<float> take_added_span(GossipState& state, const Mixer* mixer, const G
 }
 
 /// All ranks get the same answer. A state of an earlier version does not say where the ranks were. But that version has
-/// not ordered them by NUMA nodes.
-bool have_ranks_moved(const SavedState& saved, const Gossip& gossip, const Team& team) noexcept {
+/// not ordered them by NUMA nodes, and had no chords.
+bool have_ranks_moved(const SavedState& saved, const Gossip& gossip, const Plan& plan) noexcept {
   const std::uint32_t then = saved.header().positions;
-  return then == 0 ? team.topology->is_reordered_by_numa() : then != gossip.positions();
+  if (then != 0) return then != gossip.positions();
+  return plan.team().topology->is_reordered_by_numa() || mixing_graph_of(plan).topology.has_chords();
 }
 
 /// Where hosts mix, the fingerprint of a state has always had the neighbours.
@@ -390,7 +391,7 @@ Checkpoint::GossipFit Checkpoint::fit_of_gossip(const SavedState& saved, const O
   const GossipReader reader = gossip_reader(saved, from, mixed_);
   take_added_span(state, gossip.mixer(), reader);
   const bool is_of_other_rank = from.ranks != 0 && from.rank != team_.rank && gossip.has_own_state();
-  const bool have_moved = have_ranks_moved(saved, gossip, team_);
+  const bool have_moved = have_ranks_moved(saved, gossip, mixed_.plan());
   if (saved.header().gossip == gossip.state_fingerprint() && reader.has_exactly(state, GossipParts::all)) {
     if (is_of_other_rank && state.own.has_only_residuals()) return GossipFit::other_rank;
     if (is_of_other_rank) refuse_gossip(from, true);

@@ -43,6 +43,10 @@ std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerpri
   if (std::holds_alternative<NeighbourRounds>(method.kind)) {
     std::unique_ptr<ModelExchange> rounds = make_rounds(plan, method, fingerprint);
     if (std::string warning = rounds->mixer()->warning(); !warning.empty()) team.warn_once(std::move(warning));
+    if (method.name == "powergossip" && plan.shape().dims.size() == 1 && !plan.matrices().empty() && team.rank == 0) {
+      team.warn_once(sentence("mixing=powergossip compresses nothing of '", plan.name(), "', since its matrices are ",
+                              "packed into a vector: register each matrix as a tensor, or take mixing=choco"));
+    }
     if (team.gossip.late == 0) return rounds;
     return std::make_unique<LateRounds>(plan, std::move(rounds));
   }
@@ -101,7 +105,8 @@ std::uint32_t Gossip::state_fingerprint() const {
   const HostMixing* const hosts = plan_.host_mixing();
   if (hosts == nullptr || mixer() == nullptr) return fingerprint();
   const std::span<const int> partners = hosts->partners();
-  const std::string& graph = hosts->hosts().spec();
+  const std::string_view spec = hosts->hosts().spec();
+  const std::string_view graph = spec.substr(0, spec.find(":chords="));  // positions() has the chords.
   std::uint64_t hash = fnv1a(graph.data(), graph.size(), fingerprint() ^ hosts->hosts().fingerprint());
   hash = fnv1a(reinterpret_cast<const char*>(partners.data()), partners.size_bytes(), hash);
   if (plan_.shares().is_spread()) ++hash;
@@ -111,7 +116,8 @@ std::uint32_t Gossip::state_fingerprint() const {
 std::uint32_t Gossip::positions() const noexcept {
   const std::span<const int> order = plan_.team().topology->order();
   const std::uint64_t hosts = plan_.host_mixing() != nullptr ? plan_.placement_of_ranks() : 0;
-  const std::uint64_t hash = fnv1a(reinterpret_cast<const char*>(order.data()), order.size_bytes()) ^ hosts;
+  const std::uint64_t chords = mixing_graph_of(plan_).topology.has_chords() ? 1 : 0;
+  const std::uint64_t hash = fnv1a(reinterpret_cast<const char*>(order.data()), order.size_bytes()) ^ hosts ^ chords;
   return std::max(static_cast<std::uint32_t>(hash ^ hash >> 32), 1U);
 }
 

@@ -57,7 +57,7 @@ class Gossip {
   [[nodiscard]] bool has_own_state() const { return mixer() != nullptr || !exchange_->state().own.empty(); }
   /// The same, and where gossip is between hosts also which share of the model this rank mixes, and with whom.
   [[nodiscard]] std::uint32_t state_fingerprint() const;
-  /// Hash of where all ranks are in the graph. It is the same on all ranks, and never 0.
+  /// Hash of where all ranks are in the graph, and of its chords. It is the same on all ranks, and never 0.
   [[nodiscard]] std::uint32_t positions() const noexcept;
   /// Whether the state has something of certain neighbours, and other positions() would bring other neighbours.
   [[nodiscard]] bool depends_on_positions() const;

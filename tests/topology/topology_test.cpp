@@ -198,6 +198,17 @@ TEST_CASE("the spectral gap is in (0, 1] and that of the mixing matrix by Gelfan
   });
 }
 
+TEST_CASE("with chords the hypercube mixes on any number of ranks about as fast as on the next power of two") {
+  for (std::size_t size = 2; size <= 300; ++size) {
+    INFO(size, " ranks");
+    const Topology topology = Topology::from_spec("hypercube:chords=on", one_host(size), {"lazy", 0});
+    const double dimensions = std::ceil(std::log2(static_cast<double>(size)));
+    CHECK(topology.spectral_gap() > 0.5 / (1 + dimensions));
+    CHECK(static_cast<double>(topology.at(0, 0).in.size()) <= 1.5 * dimensions);
+    if (size <= 40) CHECK(std::abs(topology.spectral_gap() - (1 - second_modulus(mixing_matrix(topology)))) <= 1e-12);
+  }
+}
+
 TEST_CASE("spectral gaps known from theory") {
   const auto gap = [](const std::string& spec, std::size_t size) {
     return Topology::from_spec(spec, one_host(size)).spectral_gap();
@@ -272,7 +283,7 @@ TEST_CASE("refused specs get a sentence with the value and the valid ones") {
   CHECK(refusal("chord", 4).starts_with("unknown topology 'chord'; known: ring, torus, hypercube, complete, "));
   CHECK(refusal("torus:2x3", 8) == "torus:2x3 has 6 places but there are 8 ranks");
   CHECK(refusal("torus:100000x100000x100000", 8).find("there are 8 ranks") != std::string::npos);
-  CHECK(refusal("hypercube:8", 8) == "topology hypercube takes no parameters; 'hypercube:8' is written hypercube");
+  CHECK(refusal("star:8", 8) == "topology star takes no parameters; 'star:8' is written star");
   CHECK(refusal("ring:8", 8) == "topology ring: '8' is not of the form key=value");
   CHECK(refusal("ring:size=8", 8).find("unknown topology ring key 'size'") == 0);
   CHECK(refusal("torus:colour=2,2x4", 8).find("unknown topology torus key 'colour'") == 0);

@@ -327,7 +327,8 @@ GOSS_API goss_status goss_mix_flush(goss_tensor* tensor);
  * counts each rank by its push-sum weight. The call counts no step.
  *
  * - If `mean` is `model`, a training may go on from the mean. Call it so at the end of gossip, and before one rank
- * saves the model. Under mixing=mean that call is a flush.
+ *   saves the model. Under mixing=mean that call is a flush. Under mixing=pairwise it includes the exchanges that are
+ *   under way.
  * - If `mean` is another array, the training is not changed. Call it so to evaluate the mean model.
  *
  * Under on_failure=continue the mean is that of the ranks that live and can reach each other. If a rank dies during the
@@ -409,8 +410,8 @@ GOSS_API goss_status goss_comm_failed(const goss_comm* comm, int* ranks, int cap
  * of this rank's model and of its weight, so this rank's weight shrinks. If a neighbour has not yet taken its last
  * share, this rank keeps the new share.
  *
- * Under mixing=pairwise (AD-PSGD), which needs a graph whose edges go both ways, goss_push publishes `data` and asks
- * one random neighbour to average with this rank. While an earlier question is still unanswered, goss_push asks nobody.
+ * Under mixing=pairwise (AD-PSGD), which needs a graph whose edges go both ways, goss_push publishes `data` and invites
+ * one random neighbour to average with this rank. While an earlier exchange is under way, goss_push invites nobody.
  * The weight stays 1.
  *
  * Errors: NUMERIC (`data` has NaN or Inf; on this rank only), UNSUPPORTED (the tensor has a lossy codec). */
@@ -424,7 +425,7 @@ GOSS_API goss_status goss_push(goss_tensor* tensor, void* data);
  * pushes behind this rank.
  *
  * A rank can receive only after its first push or pull. From then on it holds a copy of the tensor for each
- * in-neighbour and each out-neighbour.
+ * in-neighbour and each out-neighbour, or four copies under mixing=pairwise.
  *
  * Errors: TIMEOUT (under staleness=), UNSUPPORTED (the tensor has a lossy codec). */
 GOSS_API goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);

@@ -1,7 +1,10 @@
 #include <optional>
 #include <utility>
+#include <variant>
 
 #include "lib/api/calls.hpp"
+#include "lib/gossip/asynchronous/asynchronous.hpp"
+#include "lib/gossip/registry.hpp"
 
 using namespace gossamer;
 
@@ -155,6 +158,30 @@ void sum_over_ranks(TensorSlot& slot, std::span<double> values) {
   make(sum);
 }
 
+/// Under mixing=pairwise: waits until all ranks have ended their exchanges, and adds this rank's to `model`. Afterwards
+/// this rank swaps no model until its next push or pull. Collective.
+void end_exchanges(TensorSlot& slot, MutableBytes model) {
+  constexpr double kSecondsBetweenCounts = 0.002;
+  Tensor& tensor = *slot.tensor;
+  const auto take = [&] {
+    tensor.prepare_mailbox();
+    slot.comm->start(slot, "mean of the models", Form::blocking, [&] { return tensor.take_exchanges(model); });
+    slot.comm->wait(slot);
+  };
+  // The ranks count at different moments. So after one count of 0 an invited rank may still be swapping.
+  for (int quiet_counts = 0; quiet_counts < 2;) {
+    double exchanging = tensor.mailbox() != nullptr && tensor.mailbox()->is_exchanging() ? 1 : 0;
+    sum_over_ranks(slot, {&exchanging, 1});
+    quiet_counts = exchanging == 0 ? quiet_counts + 1 : 0;
+    if (exchanging == 0) continue;
+    take();  // A rank replies only once it has a model.
+    tensor.team().engine->linger(kSecondsBetweenCounts, [] { return false; });
+  }
+  if (tensor.mailbox() == nullptr) return;
+  take();
+  tensor.mailbox()->restore(tensor.mailbox()->state());
+}
+
 }  // namespace
 
 goss_status goss_tensor_set_priority(goss_tensor* tensor, int priority) {
@@ -244,6 +271,8 @@ goss_status goss_mix_mean(goss_tensor* tensor, const void* model, void* mean) {
     mixed.expect_allowed(Refused::broadcast);
     std::vector<std::byte> values(mixed.shape().bytes());
     slot.data.copy(values.data(), model, values.size());
+    const GossipMethod& method = find_gossip_method(mixed.team().gossip.mixing);
+    if (model == mean && std::holds_alternative<PairwiseAverages>(method.kind)) end_exchanges(slot, values);
     mixed.find_mean(values, [&](std::span<double> part) { sum_over_ranks(slot, part); });
     slot.data.copy(out, values.data(), values.size());
     if (model == mean) mixed.go_on_from(values);

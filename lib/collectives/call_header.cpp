@@ -71,7 +71,7 @@ std::string CallHeader::describe() const {
                     is_exact(reduction) ? "" : sentence(" with the codec of hash ", step));
   }
   if (kind == Kind::reduce_scatter) return sentence(name, operation);
-  if (kind == Kind::gossip) return sentence(name, ", round ", step);
+  if (kind == Kind::gossip) return sentence(name, ", round ", step, flushes ? ", as a flush" : "");
   return kind == Kind::broadcast ? sentence(name, " from rank ", argument) : std::string(name);
 }
 

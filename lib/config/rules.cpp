@@ -24,7 +24,7 @@ bool method_is(const Combination& given) {
 
 bool survives(const GossipMethod& method) noexcept {
   const auto* rounds = std::get_if<NeighbourRounds>(&method.kind);
-  return rounds != nullptr && rounds->survives;
+  return rounds != nullptr ? rounds->survives : std::holds_alternative<PairwiseAverages>(method.kind);
 }
 
 /// "choco, deepsqueeze": the methods for which `predicate` is true.

@@ -165,6 +165,10 @@ class MessageSlots::Round {
       if (failed(j)) continue;
       const int rank = around_.in[j].rank;
       const Note& theirs = slots_.notes_[j];
+      if ((theirs.method ^ note_.method) == Note::kFlushes) {
+        fail(Status::mismatch, "of the ranks ", rank, " and ", call_.engine.rank(), " only one flushes '", call_.name(),
+             "', and the other makes a further step");
+      }
       if (theirs.method != note_.method) {
         fail(Status::mismatch, "rank ", rank, " mixes '", call_.name(), "' in another way than rank ",
              call_.engine.rank());

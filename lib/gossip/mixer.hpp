@@ -22,6 +22,8 @@ struct Note {
     argument = 8,
     may_rise = 16,  ///< all ranks that the sender has heard of could take a larger step size, see StepSize
   };
+  static constexpr std::uint32_t kFlushes = 1;  ///< This bit of `method` is inverted in a flush.
+
   std::uint32_t method = 0;  ///< hash of what neighbours must have in common: method, graph, outer optimiser
   std::uint32_t flags : 5 = 0;
   std::uint32_t round : 27 = 0;  ///< rounds that the sender's state has seen before this one

@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "lib/engine/buffer.hpp"
+#include "lib/gossip/mixer.hpp"
 
 namespace gossamer {
 namespace {
@@ -14,7 +15,9 @@ struct PlaceInTree {
   int root = 0;
   int depth = 0;
   int parent = -1;
+  int padding = 0;  ///< A rank that is in a round takes this message for a Note, and finds the mismatch.
 };
+static_assert(sizeof(PlaceInTree) == sizeof(Note));
 
 /// A message from or to one rank. The buffer comes before its Flight.
 struct Parcel {
@@ -25,15 +28,17 @@ struct Parcel {
 };
 
 /// Sends `message` to the ranks `to`, and receives as many bytes from each of the ranks `from`. Afterwards `take` gets
-/// the messages that have come, in the order of `from`. Failed ranks are left out.
+/// the messages that have come, in the order of `from`. Failed ranks are left out. A rank that is in another call may
+/// send up to `spare_bytes` more.
 template <typename Take>
-Task hand_over(Call& call, Bytes message, std::span<const int> to, std::span<const int> from, Take take) {
+Task hand_over(Call& call, Bytes message, std::span<const int> to, std::span<const int> from, Take take,
+               std::size_t spare_bytes = 0) {
   Engine& engine = call.engine;
   std::deque<Parcel> receives;
   std::deque<Parcel> sends;
   for (const int rank : from) {
     if (engine.failed(rank)) continue;
-    Parcel& parcel = receives.emplace_back(engine, rank, message.size());
+    Parcel& parcel = receives.emplace_back(engine, rank, message.size() + spare_bytes);
     parcel.flight.receive(rank, call.tag.from_rank(Phase::mix, rank), parcel.buffer.bytes());
   }
   for (const int rank : to) {
@@ -49,14 +54,15 @@ Task hand_over(Call& call, Bytes message, std::span<const int> to, std::span<con
       fail(Status::mismatch, "rank ", parcel.rank, " makes another call on '", call.name(), "' than goss_mix_mean");
     }
     call.traffic.received += *bytes;
-    take(parcel.rank, Bytes(parcel.buffer.bytes()));
+    take(parcel.rank, Bytes(parcel.buffer.bytes()).first(*bytes));
   }
   for (Parcel& parcel : sends) co_await parcel.flight.outcome(call);
 }
 
 }  // namespace
 
-Task sum_among_survivors(Call& call, std::vector<int> neighbours, int longest_path, std::span<double> values) {
+Task sum_among_survivors(Call& call, std::vector<int> neighbours, int longest_path, std::span<double> values,
+                         std::size_t round_bytes) {
   const int own_rank = call.engine.rank();
   PlaceInTree own{.root = own_rank};
   std::vector<int> children;
@@ -71,7 +77,8 @@ Task sum_among_survivors(Call& call, std::vector<int> neighbours, int longest_pa
         own = {theirs.root, theirs.depth + 1, rank};
       }
     };
-    co_await hand_over(call, std::as_bytes(std::span(&own, 1)), neighbours, neighbours, take_place);
+    co_await hand_over(call, std::as_bytes(std::span(&own, 1)), neighbours, neighbours, take_place,
+                       round == 0 ? round_bytes : 0);
   }
   const std::span<const int> parent(&own.parent, own.parent < 0 ? 0 : 1);
   const MutableBytes sums = std::as_writable_bytes(values);

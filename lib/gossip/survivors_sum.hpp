@@ -12,7 +12,9 @@ namespace gossamer {
 /// down. If a rank dies meanwhile, the parts of the tree end with sums of their own.
 ///
 /// This rank exchanges messages with `neighbours`, each of which has this rank as a neighbour, too. No path between two
-/// ranks is longer than `longest_path`.
-Task sum_among_survivors(Call& call, std::vector<int> neighbours, int longest_path, std::span<double> values);
+/// ranks is longer than `longest_path`. A neighbour that makes a round instead sends up to `round_bytes` after its
+/// note, and causes `mismatch`.
+Task sum_among_survivors(Call& call, std::vector<int> neighbours, int longest_path, std::span<double> values,
+                         std::size_t round_bytes);
 
 }  // namespace gossamer

@@ -24,9 +24,9 @@ struct GossipState {
   };
   /// These parts are of use only to the rank that has saved them.
   struct Own {
-    Memory method{};     ///< See Mixer::state().
+    Memory method{};            ///< See Mixer::state().
     MutableBytes late_round{};  ///< What a late round has changed, in the common model's precision. See LateRounds.
-    Memory isotropic{};  ///< See IsotropicMean::state(). The model is exchanged whole.
+    Memory isotropic{};         ///< See IsotropicMean::state(). The model is exchanged whole.
     std::vector<Fragment> fragments{};
 
     [[nodiscard]] bool empty() const noexcept {

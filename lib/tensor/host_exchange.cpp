@@ -23,10 +23,10 @@ HostExchange::HostExchange(Plan& plan, const GossipMethod& method, std::uint32_t
       before_(plan.host_mixing()->mixing_part() < 1 ? share_.size() : 0),
       records_(board_->group().ranks.size * sizeof(CallHeader)) {}
 
-Task HostExchange::run(Call& call, const CallData& model, MixStep /*step*/) {
+Task HostExchange::run(Call& call, const CallData& model, MixStep step) {
   std::optional<Culprit> culprit;
   co_await sum_.prepare(call, model.data);
-  co_await agree(call, model, culprit);
+  co_await agree(call, model, step, culprit);
   if (!culprit) {
     co_await sum_.reduce_scatter(call, model.data, share_.data(), true);
     if (plan_.exact()) call.traffic += sum_.traffic();
@@ -34,7 +34,7 @@ Task HostExchange::run(Call& call, const CallData& model, MixStep /*step*/) {
   }
   std::exception_ptr error;
   try {
-    co_await exchange_.run(call, share_.data(), culprit);
+    co_await exchange_.run(call, share_.data(), culprit, step);
     if (!before_.empty()) take_part_of_mixed();
   } catch (const Error& failure) {
     if (!is_about_data(failure)) throw;
@@ -56,16 +56,17 @@ void HostExchange::take_part_of_mixed() noexcept {
   kernels::add_scaled(plan_.shape().dtype, share_, before_, 1 - mixing);
 }
 
-Task HostExchange::agree(Call& call, const CallData& model, std::optional<Culprit>& culprit) {
+Task HostExchange::agree(Call& call, const CallData& model, MixStep step, std::optional<Culprit>& culprit) {
   const Team& team = plan_.team();
   const Shape& shape = plan_.shape();
-  const CallHeader mine{
+  CallHeader mine{
       .rank = team.rank,
       .kind = CallHeader::Kind::gossip,
       .refusal = static_cast<std::uint8_t>(model.refusal.status()),
       .is_finite = exchange_.takes_nonfinite() || kernels::all_finite(shape.dtype, {model.data, shape.bytes()}),
       .argument = plan_.shares().is_spread() ? 1 : 0,
       .step = static_cast<std::uint32_t>(plan_.progress().rounds)};
+  mine.flushes = step.flushes;
   std::memcpy(records_.data() + board_->group().ranks.digit * sizeof mine, &mine, sizeof mine);
   co_await board_->gather(call, records_);
   ByteReader reader(records_);

@@ -23,7 +23,7 @@ class HostExchange final : public ModelExchange {
   using Culprit = NeighbourExchange::Culprit;
 
   /// Compares the calls of the host's ranks. Returns by `culprit` a rank whose model cannot be used, if there is one.
-  Task agree(Call& call, const CallData& model, std::optional<Culprit>& culprit);
+  Task agree(Call& call, const CallData& model, MixStep step, std::optional<Culprit>& culprit);
   void take_part_of_mixed() noexcept;
 
   Plan& plan_;

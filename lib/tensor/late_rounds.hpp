@@ -42,8 +42,9 @@ class LateRounds final : public ModelExchange {
   std::unique_ptr<ModelExchange> rounds_;
   DType precision_;              // of result_
   std::vector<std::byte> copy_;  // x', which the round mixes
-  std::vector<std::byte> result_;  // −x' during a round, then what the round has changed, and zeros once that is applied
-  Call round_call_;                // It outlives the calls of the program.
+  std::vector<std::byte>
+      result_;       // −x' during a round, then what the round has changed, and zeros once that is applied
+  Call round_call_;  // It outlives the calls of the program.
   BackgroundExchange background_{plan_.team()};
 };
 

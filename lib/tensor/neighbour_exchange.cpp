@@ -41,13 +41,13 @@ const Neighbourhood& NeighbourExchange::neighbours(std::uint64_t round) {
   return *around_;
 }
 
-Task NeighbourExchange::run(Call& call, const CallData& model, MixStep /*step*/) {
+Task NeighbourExchange::run(Call& call, const CallData& model, MixStep step) {
   std::optional<Culprit> culprit;
   if (model.refusal) culprit = {plan_.team().rank, model.refusal.status()};
-  return run(call, model.data, culprit);
+  return run(call, model.data, culprit, step);
 }
 
-Task NeighbourExchange::run(Call& call, std::byte* data, std::optional<Culprit> culprit) {
+Task NeighbourExchange::run(Call& call, std::byte* data, std::optional<Culprit> culprit, MixStep step) {
   const Shape& shape = values_.shape;
   const MutableBytes own(data, shape.bytes());
   if (!staged_.empty()) stage_in(shape.dtype, own, staged_);
@@ -65,6 +65,7 @@ Task NeighbourExchange::run(Call& call, std::byte* data, std::optional<Culprit> 
     mixer_->begin(round);
   }
   Note note{.method = fingerprint_, .round = static_cast<std::uint32_t>(number)};
+  if (step.flushes) note.method ^= Note::kFlushes;
   if (culprit) {
     note.flags = Note::nonfinite;
     if (culprit->status == Status::unsupported) note.flags |= Note::unsupported;

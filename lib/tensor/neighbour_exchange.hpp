@@ -28,7 +28,7 @@ class NeighbourExchange final : public ModelExchange {
 
   Task run(Call& call, const CallData& model, MixStep step) override;
   /// The same, for a share of what several ranks have. `culprit`: one of them whose model keeps `data` from being used.
-  Task run(Call& call, std::byte* data, std::optional<Culprit> culprit);
+  Task run(Call& call, std::byte* data, std::optional<Culprit> culprit, MixStep step);
   /// Whether a model may have NaN or Inf.
   [[nodiscard]] bool takes_nonfinite() const noexcept { return nonfinite_may_pass_; }
   [[nodiscard]] Mixer* mixer() const noexcept override { return mixer_.get(); }

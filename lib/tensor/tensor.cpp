@@ -175,7 +175,9 @@ void Tensor::find_mean(MutableBytes model, SumOverRanks sum) {
 Task Tensor::sum_among_survivors(std::span<double> values) {
   plan_.call().begin("mean", rounds_.next_tag(plan_), Needs::neighbours);
   const std::vector<int> neighbours = team().topology->neighbours(team().rank);
-  return plan_.counted(gossamer::sum_among_survivors(plan_.call(), neighbours, team().size - 1, values), {});
+  const std::size_t round_bytes = mixer() != nullptr ? mixer()->capacity() : 0;
+  return plan_.counted(gossamer::sum_among_survivors(plan_.call(), neighbours, team().size - 1, values, round_bytes),
+                       {});
 }
 
 void Tensor::go_on_from(MutableBytes mean) {
@@ -212,14 +214,21 @@ Task Tensor::pull(const CallData& model, int& messages) {
   return plan_.counted(pull_models(model, messages), model.refusal);
 }
 
+Task Tensor::take_exchanges(MutableBytes model) {
+  plan_.call().begin("mean", Tag(), Needs::neighbours);
+  return plan_.counted(pull_unchecked(model), {});
+}
+
 /// Every push and pull begins here. From the first such call on, messages are also received between calls.
-void Tensor::open_mailbox(const CallData& model) {
-  if (!is_mailbox_open_) {
-    mailbox_->open();
-    is_mailbox_open_ = true;
-    // No call is in flight when the program calls MPI_Finalize, and no other thread may be inside MPI then.
-    if (!team().carrier) team().engine->hold();
-  }
+void Tensor::open_mailbox() {
+  if (is_mailbox_open_) return;
+  mailbox_->open();
+  is_mailbox_open_ = true;
+  // No call is in flight when the program calls MPI_Finalize, and no other thread may be inside MPI then.
+  if (!team().carrier) team().engine->hold();
+}
+
+void Tensor::expect_usable(const CallData& model) const {
   model.refusal.throw_if_any();
   // In a pull, NaN in this model would spoil the neighbours' models that are mixed into it.
   if (team().config.nonfinite_is_error && !kernels::all_finite(shape().dtype, {model.data, shape().bytes()})) {
@@ -228,13 +237,21 @@ void Tensor::open_mailbox(const CallData& model) {
 }
 
 Task Tensor::push_model(CallData model) {
-  open_mailbox(model);
+  open_mailbox();
+  expect_usable(model);
   co_await mailbox_->push(plan_.call(), Bytes(model.data, shape().bytes()));
 }
 
 Task Tensor::pull_models(CallData model, int& messages) {
-  open_mailbox(model);
+  open_mailbox();
+  expect_usable(model);
   co_await mailbox_->pull(plan_.call(), MutableBytes(model.data, shape().bytes()), messages);
+}
+
+Task Tensor::pull_unchecked(MutableBytes model) {
+  open_mailbox();
+  int messages = 0;
+  co_await mailbox_->pull(plan_.call(), model, messages);
 }
 
 Task Tensor::close_mailbox() {

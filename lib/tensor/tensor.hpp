@@ -101,6 +101,8 @@ class Tensor {
   void prepare_mailbox();
   Task push(const CallData& model);
   Task pull(const CallData& model, int& messages);
+  /// Like pull(), for the copy of a model that goss_mix_mean has made. That copy may have NaN.
+  Task take_exchanges(MutableBytes model);
   /// Null before prepare_mailbox().
   [[nodiscard]] Asynchronous* mailbox() const noexcept { return mailbox_.get(); }
   /// Ends all that goes on between calls. Blocks. This function must be called while the team is connected.
@@ -124,7 +126,9 @@ class Tensor {
   [[nodiscard]] Gossip* mixed_by() const;
   /// Waits only between neighbours, where a late round uses the mixer and changes the model's mean.
   void wait_for_round() const;
-  void open_mailbox(const CallData& model);
+  void open_mailbox();
+  void expect_usable(const CallData& model) const;
+  Task pull_unchecked(MutableBytes model);
   Task push_model(CallData model);
   Task pull_models(CallData model, int& messages);
   Task close_mailbox();

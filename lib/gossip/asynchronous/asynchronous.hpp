@@ -35,6 +35,8 @@ class Asynchronous {
   /// Gives up on all messages under way. No push or pull may follow.
   virtual void close() = 0;
 
+  /// Whether this rank has a partner or an open invitation; false for methods without partners. Any thread.
+  [[nodiscard]] virtual bool is_exchanging() const noexcept { return false; }
   [[nodiscard]] virtual const State& state() const noexcept = 0;
   /// Takes over a saved state, or a new one after a reset. Any thread, between calls.
   virtual void restore(const State& state) noexcept = 0;
@@ -55,7 +57,7 @@ struct AsynchronousSetup {
   const GossipChoice& gossip;
   const Shape& shape;
   Tag models;           ///< of messages that carry models; nothing else has this tag
-  Tag answers;          ///< of the answers to these messages; nothing else has this tag
+  Tag answers;          ///< of the short messages beside these; nothing else has this tag
   RandomStream random;  ///< this rank's own, for the choice of neighbours
 };
 

@@ -11,24 +11,20 @@ namespace gossamer {
 Pairwise::Pairwise(const AsynchronousSetup& setup)
     : engine_(setup.engine),
       topology_(setup.topology),
-      questions_(setup.models),
-      answers_(setup.answers),
+      models_(setup.models),
+      words_(setup.answers),
       random_(setup.random),
       dtype_(setup.shape.dtype),
       bytes_(setup.shape.bytes()),
       own_(bytes_),
       change_(bytes_),
-      question_(engine_.memory(), sizeof(Header) + bytes_),
-      answer_(engine_.memory(), std::max(bytes_, sizeof(NoModel))),
-      question_flight_(engine_),
-      answer_flight_(engine_) {
+      sent_(engine_.memory(), bytes_),
+      received_(engine_.memory(), bytes_),
+      sending_(engine_),
+      receiving_(engine_) {
   for (const int rank : neighbours_of(topology_, engine_.rank(), &Neighbourhood::in))
-    neighbours_.emplace_back(engine_, rank, answer_.bytes().size());
+    neighbours_.emplace_back(engine_, rank);
   std::ranges::fill(change_.bytes(), std::byte{0});
-}
-
-std::size_t Pairwise::memory_bytes() const noexcept {
-  return 4 * bytes_ + 2 * bytes_ * neighbours_.size();
 }
 
 void Pairwise::restore(const State& state) noexcept {
@@ -47,7 +43,7 @@ void Pairwise::forget_before_restore() {
 // ---- Calls ----------------------------------------------------------------------------------------------------------
 
 void Pairwise::open() {
-  for (Neighbour& neighbour : neighbours_) receive_question(neighbour);
+  for (Neighbour& neighbour : neighbours_) listen(neighbour);
   engine_.add_handler(*this);
 }
 
@@ -57,8 +53,14 @@ Task Pairwise::push(Call& call, Bytes model) {
   begun_ = true;
   const std::vector<Edge> around = topology_.at(call.engine.rank(), state_.pushes).out;
   const std::uint32_t random = random_.words(state_.pushes++)[0];
-  if (asked_ == nullptr && !around.empty())
-    ask(*std::ranges::find(neighbours_, around[random % around.size()].rank, &Neighbour::rank));
+  if (stage_ == Stage::idle && !around.empty()) {
+    Neighbour& chosen = *std::ranges::find(neighbours_, around[random % around.size()].rank, &Neighbour::rank);
+    if (!chosen.is_lost() && !chosen.invitation.flight.under_way() && !engine_.failed(chosen.rank)) {
+      say(chosen.rank, chosen.invitation, Word::invites);
+      partner_ = &chosen;
+      stage_ = Stage::inviting;
+    }
+  }
   call.traffic = std::exchange(traffic_, {});
   co_return;
 }
@@ -66,8 +68,10 @@ Task Pairwise::push(Call& call, Bytes model) {
 Task Pairwise::pull(Call& call, MutableBytes model, int& messages) {
   forget_before_restore();
   if (!std::exchange(begun_, true)) std::ranges::copy(model, own_.bytes().begin());
-  for (const MutableBytes each : {model, own_.bytes()}) kernels::add_scaled(dtype_, each, change_.bytes(), 1);
-  std::ranges::fill(change_.bytes(), std::byte{0});
+  if (exchanges_ > 0) {
+    for (const MutableBytes each : {model, own_.bytes()}) kernels::add_scaled(dtype_, each, change_.bytes(), 1);
+    std::ranges::fill(change_.bytes(), std::byte{0});
+  }
   messages = std::exchange(exchanges_, 0);
   call.traffic = std::exchange(traffic_, {});
   co_return;
@@ -76,8 +80,8 @@ Task Pairwise::pull(Call& call, MutableBytes model, int& messages) {
 void Pairwise::close() {
   engine_.remove_handler(*this);
   neighbours_.clear();
-  question_flight_.abandon();
-  answer_flight_.abandon();
+  sending_.abandon();
+  receiving_.abandon();
 }
 
 // ---- Messages -------------------------------------------------------------------------------------------------------
@@ -85,101 +89,77 @@ void Pairwise::close() {
 bool Pairwise::on_progress() {
   forget_before_restore();
   if (!begun_) return false;
-  bool any = take_answer();
-  for (Neighbour& neighbour : neighbours_) any |= answer_question(neighbour);
+  bool any = leave_lost_partner() || end_swap();
+  for (Neighbour& neighbour : neighbours_) any |= hear(neighbour);
   return any;
 }
 
-void Pairwise::ask(Neighbour& neighbour) {
-  if (neighbour.lost) return;
-  if (are_buffers_abandoned_) {
-    question_ = MessageBuffer(engine_.memory(), question_.bytes().size());
-    answer_ = MessageBuffer(engine_.memory(), answer_.bytes().size());
-    are_buffers_abandoned_ = false;
-  }
-  const Header header{neighbour.answered};
-  std::memcpy(question_.bytes().data(), &header, sizeof header);
-  write_model(question_.bytes().subspan(sizeof header));
-  answer_flight_.receive(neighbour.rank, answers_.from_rank(Phase::push, neighbour.rank), answer_.bytes());
-  question_flight_.send(neighbour.rank, questions_.from_rank(Phase::push, engine_.rank()), question_.bytes(), traffic_);
-  ++neighbour.asked;
-  asked_ = &neighbour;
-  asked_too_ = false;
+void Pairwise::listen(Neighbour& neighbour) {
+  WordSlot& slot = neighbour.heard;
+  slot.flight.receive(neighbour.rank, words_.from_rank(Phase::push, neighbour.rank), slot.buffer.bytes());
 }
 
-/// Takes the answer to this rank's question, if it is there. False: there was nothing to do.
-bool Pairwise::take_answer() {
-  if (asked_ == nullptr) return false;
-  const auto lost = [](const Flight& flight) { return !flight.under_way() && flight.status() == Status::peer; };
-  if (lost(question_flight_) || lost(answer_flight_)) {
-    // No answer will come. The other neighbours can still be asked.
-    question_flight_.abandon();
-    answer_flight_.abandon();
-    are_buffers_abandoned_ = true;
-    asked_->lost = true;
-    asked_ = nullptr;
-    return true;
+void Pairwise::say(int rank, WordSlot& slot, Word word) {
+  slot.buffer.bytes()[0] = static_cast<std::byte>(word);
+  slot.flight.send(rank, words_.from_rank(Phase::push, engine_.rank()), slot.buffer.bytes(), traffic_);
+}
+
+/// Acts on the neighbour's next word, if one is there. False: there was nothing to do.
+bool Pairwise::hear(Neighbour& neighbour) {
+  if (neighbour.heard.flight.under_way() || neighbour.reply.flight.under_way()) return false;
+  if (!arrived_whole(neighbour.heard.flight, neighbour.rank, sizeof(Word)) || neighbour.is_lost()) return false;
+  const auto word = static_cast<Word>(neighbour.heard.buffer.bytes()[0]);
+  traffic_.received += sizeof(Word);
+  listen(neighbour);
+  if (stage_ == Stage::inviting && partner_ == &neighbour) {
+    if (word == Word::declines) {
+      stage_ = Stage::idle;
+    } else {
+      begin_swap(neighbour);
+    }
+  } else if (word == Word::invites) {
+    const bool accepts = stage_ == Stage::idle;
+    say(neighbour.rank, neighbour.reply, accepts ? Word::accepts : Word::declines);
+    if (accepts) begin_swap(neighbour);
   }
-  if (question_flight_.under_way() || answer_flight_.under_way()) return false;
-  const bool model = answer_flight_.bytes() != sizeof(NoModel);
-  if (!arrived_whole(answer_flight_, asked_->rank, model ? bytes_ : sizeof(NoModel))) return false;
-  if (model) {
-    move_halfway(Bytes(question_.bytes()).subspan(sizeof(Header)), answer_.bytes().first(bytes_));
-  } else if (answer_.bytes()[0] == std::byte{static_cast<std::uint8_t>(NoModel::asked_too)} && !asked_too_) {
-    return false;  // the neighbour's question, which takes the place of this answer, is still on its way
-  }
-  traffic_.received += answer_flight_.bytes();
-  asked_ = nullptr;
   return true;
 }
 
-void Pairwise::receive_question(Neighbour& neighbour) {
-  neighbour.question_flight.receive(neighbour.rank, questions_.from_rank(Phase::push, neighbour.rank),
-                                    neighbour.question.bytes());
+void Pairwise::begin_swap(Neighbour& partner) {
+  partner_ = &partner;
+  stage_ = Stage::swapping;
+  receiving_.receive(partner.rank, models_.from_rank(Phase::push, partner.rank), received_.bytes());
+  std::ranges::copy(own_.bytes(), sent_.bytes().begin());
+  if (exchanges_ > 0) kernels::add_scaled(dtype_, sent_.bytes(), change_.bytes(), 1);
+  sending_.send(partner.rank, models_.from_rank(Phase::push, engine_.rank()), sent_.bytes(), traffic_);
 }
 
-/// Answers a neighbour's question, if one is there. False: there was nothing to do.
-bool Pairwise::answer_question(Neighbour& neighbour) {
-  if (neighbour.question_flight.under_way() || neighbour.answer_flight.under_way()) return false;
-  if (!arrived_whole(neighbour.question_flight, neighbour.rank, sizeof(Header) + bytes_)) return false;
-  Header header;
-  std::memcpy(&header, neighbour.question.bytes().data(), sizeof header);
-  // The neighbour has answered this rank's question before asking its own: that answer is on its way, and comes first.
-  if (asked_ == &neighbour && header.answered >= neighbour.asked) return false;
-  const Bytes theirs = Bytes(neighbour.question.bytes()).subspan(sizeof header);
-  if (asked_ == nullptr) {
-    move_halfway(write_model(neighbour.answer.bytes().first(bytes_)), theirs);
-    send_answer(neighbour, bytes_);
-  } else {
-    const bool mutual = asked_ == &neighbour;
-    if (mutual) move_halfway(Bytes(question_.bytes()).subspan(sizeof header), theirs);
-    asked_too_ |= mutual;
-    neighbour.answer.bytes()[0] = std::byte{static_cast<std::uint8_t>(mutual ? NoModel::asked_too : NoModel::refused)};
-    send_answer(neighbour, sizeof(NoModel));
-  }
-  traffic_.received += neighbour.question.bytes().size();
-  ++neighbour.answered;
-  receive_question(neighbour);
-  return true;
-}
-
-void Pairwise::send_answer(Neighbour& neighbour, std::size_t bytes) {
-  neighbour.answer_flight.send(neighbour.rank, answers_.from_rank(Phase::push, engine_.rank()),
-                               Bytes(neighbour.answer.bytes()).first(bytes), traffic_);
-}
-
-/// Writes this rank's model, as exchanges have changed it, to `out`.
-MutableBytes Pairwise::write_model(MutableBytes out) const {
-  std::ranges::copy(own_.bytes(), out.begin());
-  kernels::add_scaled(dtype_, out, change_.bytes(), 1);
-  return out;
-}
-
-/// Moves this rank's model by half of the difference between the two models of an exchange.
-void Pairwise::move_halfway(Bytes from, Bytes to) {
-  kernels::add_scaled(dtype_, change_.bytes(), to, 0.5);
-  kernels::add_scaled(dtype_, change_.bytes(), from, -0.5);
+/// Moves this rank's model by half of the difference, if both models have arrived. False: there was nothing to do.
+bool Pairwise::end_swap() {
+  if (stage_ != Stage::swapping || sending_.under_way() || receiving_.under_way()) return false;
+  if (!arrived_whole(receiving_, partner_->rank, bytes_)) return false;
+  kernels::add_scaled(dtype_, change_.bytes(), received_.bytes(), 0.5);
+  kernels::add_scaled(dtype_, change_.bytes(), sent_.bytes(), -0.5);
+  traffic_.received += bytes_;
   ++exchanges_;
+  stage_ = Stage::idle;
+  return true;
+}
+
+/// The other neighbours can still be invited. False: there was nothing to do.
+bool Pairwise::leave_lost_partner() {
+  if (stage_ == Stage::idle) return false;
+  const auto is_lost = [](const Flight& flight) { return flight.has_failed() && flight.status() == Status::peer; };
+  if (!partner_->is_lost() && !is_lost(sending_) && !is_lost(receiving_) && !engine_.failed(partner_->rank))
+    return false;
+  if (stage_ == Stage::swapping) {  // The endpoint may still use the buffers.
+    sending_.abandon();
+    receiving_.abandon();
+    sent_ = MessageBuffer(engine_.memory(), bytes_);
+    received_ = MessageBuffer(engine_.memory(), bytes_);
+  }
+  stage_ = Stage::idle;
+  return true;
 }
 
 /// Whether a message of `bytes` bytes has come. A message of any other size fails the communicator. A lost connection

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <array>
-#include <set>
 #include <system_error>
 
 #include "lib/engine/buffer.hpp"
@@ -114,7 +113,7 @@ TEST_CASE("a late message to a dropped vector does not reach the next vector") {
   CHECK(std::ranges::count(next, kLate) == 0);
 }
 
-TEST_CASE("pairwise gossip asks the next neighbour by other buffers than a neighbour whose connection is lost") {
+TEST_CASE("pairwise gossip posts nothing more to a neighbour whose connection is lost") {
   MessageMemory memory;
   LateEndpoint endpoint(Ending::fails_at_once);
   Engine engine(memory, endpoint, nullptr, {.progress_thread = false});
@@ -129,9 +128,8 @@ TEST_CASE("pairwise gossip asks the next neighbour by other buffers than a neigh
     engine.progress();
   }
   pairwise.close();
-  // Each neighbour has a receive for its question, this rank's question, and a receive for its answer.
-  CHECK(endpoint.posted.size() == 6);
-  CHECK(std::set(endpoint.posted.begin(), endpoint.posted.end()).size() == 6);
+  CHECK(endpoint.posted.size() == 2);  // Each neighbour has a receive, which has failed.
+  CHECK(!pairwise.is_exchanging());
 }
 
 /// Throws in each turn of the engine.

@@ -128,9 +128,9 @@ TEST_CASE("pairwise: a rank answers questions while it makes no calls, so that n
     // exchanges before the other began would end with another model.
     for (int own = 0; rank != 0 && own < 40; ++own) {
       while (turn % 2 != rank - 1) std::this_thread::yield();
-      push(tensor.get(), model);
       int ended = 0;
       while (ended == 0) {
+        push(tensor.get(), model);  // again, since rank 0 declines until its last exchange has ended
         std::this_thread::yield();
         ended = pull(tensor.get(), model);
       }
@@ -139,8 +139,8 @@ TEST_CASE("pairwise: a rank answers questions while it makes no calls, so that n
     }
     group.barrier();
     if (rank == 0) {
-      const int theirs = pull(tensor.get(), model);
-      expect(theirs >= 80, "the centre took part in ", theirs, " exchanges of 80");
+      const int theirs = pull(tensor.get(), model);  // The last exchange may have ended only on the other side.
+      expect(theirs >= 79, "the centre took part in ", theirs, " exchanges of 80");
       exchanges += theirs;
     }
     drain(group, exchanges, tensor.get(), model);
@@ -201,6 +201,36 @@ TEST_CASE("pairwise: two ranks that always ask at the same time exchange, and do
     }
     group.barrier();
   });
+}
+
+TEST_CASE("pairwise: goss_mix_mean includes the exchanges that are under way, whatever calls the ranks have made") {
+  INFO("seed " << kSeed);
+  for (const std::string more : {"", "progress=polling", "on_failure=continue transport=tcp"}) {
+    for (const int ranks : {1, 2, 3, 7}) {
+      constexpr std::size_t kCount = 70001;
+      const auto steps_of = [](int rank, int turn) { return (rank + turn) % 3 * 4; };  // Some ranks make no call.
+      ThreadGroup group(ranks);
+      run_ranks(ranks, [&](int rank) {
+        const std::string transport = more.starts_with("on_failure") ? "" : " transport=inproc";
+        const CommHandle comm = make_comm(group, rank, "mixing=pairwise topology=complete " + more + transport);
+        const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "identity");
+        std::vector<float> model(kCount, 0);
+        double wanted = 0;
+        for (int turn = 0; turn < 6; ++turn) {
+          for (int step = 0; step < steps_of(rank, turn); ++step) {
+            for (float& value : model) value += static_cast<float>(1 + rank);
+            pull(tensor.get(), model);
+            push(tensor.get(), model);
+          }
+          ok(goss_mix_mean(tensor.get(), model.data(), model.data()), "mean");
+          for (int other = 0; other < ranks; ++other) wanted += (1.0 + other) * steps_of(other, turn) / ranks;
+          expect(std::abs(static_cast<double>(model.back()) - wanted) < 1e-3, ranks, " ranks, ", more, ": the mean is ",
+                 model.back(), ", not ", wanted);
+        }
+        group.barrier();
+      });
+    }
+  }
 }
 
 TEST_CASE("pairwise: after a reset the next call's model counts, not the one before the reset") {

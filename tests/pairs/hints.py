@@ -23,7 +23,7 @@ LARGE = "ranks=4|5|6|7|8"
 #: Otherwise the library refuses the job.
 REFUSED_WITHOUT = [
     ("call=mix", "mixing mixing!=pairwise"),
-    ("call=Outer|Gossip", "mixing!=pairwise"),
+    ("call=Outer", "mixing!=pairwise"),
     ("call=push", f"{LOSSLESS} !granularity mixing!=push-sum|choco-push-sum on_failure!=shrink"),
     ("call=comm.allreduce|arrays|sharded", "on_failure!=shrink"),
     ("call=pool", "!on_failure"),
@@ -49,7 +49,7 @@ REFUSED_WITHOUT = [
     ("weights=uniform|out-uniform", "topology!=small-world|erdos-renyi|grid|path|star|barbell"),
     ("weights=given", "topology=file"),
     ("topology=random-regular|small-world", "ranks!=1|2"),
-    ("on_failure=continue", "mixing=average|push-sum|moniqua"),
+    ("on_failure=continue", "mixing=average|push-sum|moniqua|pairwise"),
     ("on_failure=shrink", f"{NETWORK} topology!=file|moshpit|random-regular|small-world"),
     ("encrypt=on", "secret_file transport!=ucx"),
     ("transport=mpi", "!call"),  # No job is an MPI program.
@@ -62,7 +62,7 @@ IDLE_WITHOUT = [
     ("empty_loss", "call=arrays"),
     ("mixing", f"call={MIXES}|push"),
     ("call=push", "mixing=average|pairwise"),
-    ("mixing=pairwise", "call=push"),
+    ("mixing=pairwise", "call=push|Gossip"),
     ("staleness", "call=push"),
     (f"topology={GRAPHS}", f"mixing={COMPRESSING}|{PLAIN}"),
     ("weights", f"mixing={COMPRESSING}|{PLAIN} mixing!=pairwise"),

@@ -147,7 +147,8 @@ class Trial:
             return None  # The bits of any two runs may differ.
         if not isinstance(kind, features.Carries):
             job = self._quick_twin(on_failure=job["on_failure"])
-        fields = kind.shows_in.removesuffix(" health") if job["call"] == "push" else kind.shows_in  # spreads by chance
+        spreads_by_chance = runs.waits_for_nobody(job)
+        fields = kind.shows_in.removesuffix(" health") if spreads_by_chance else kind.shows_in
         values = dict.fromkeys([kind.sharp] if kind.sharp else [job[key], *features.samples_of(key)[:3]])
         jobs = job, *(job.with_(**changes) for changes in LARGER_JOBS)
         for larger, timeout, value in itertools.product(jobs, _timeouts_for(kind.under, job), values):
@@ -235,7 +236,8 @@ class Trial:
         """With the ranks dealt to two hosts in turn, the load is refused, or the job keeps the laws that it kept."""
 
         def resumed(script, job=self.job):
-            saving = self.run(job, dataclasses.replace(script, steps=self.short.steps, saves_after=self.short.saves_after))
+            short = self.short
+            saving = self.run(job, dataclasses.replace(script, steps=short.steps, saves_after=short.saves_after))
             checkpoints = tuple(each.checkpoint for each in saving.results)
             return runs.run(job, dataclasses.replace(script, resumes=checkpoints, placement="cyclic"))
 

@@ -125,6 +125,10 @@ def shrinks(job):
     return job["on_failure"] == "shrink" or "Group" in job["call"]
 
 
+def waits_for_nobody(job):
+    return job["call"] == "push" or (job["call"], job["mixing"]) == ("Gossip", "pairwise")
+
+
 def usual_values(job):
     """What a job has for keys that it does not name: quick to set up, and safe on a busy machine."""
     usual = {"transport": "tcp" if shrinks(job) else "inproc"}
@@ -206,7 +210,7 @@ class _Rank:
                 time.sleep(0.01)
             with self._going_on_after_numeric(call):
                 call.step()
-            if self.job["call"] == "push" and not trouble.strike:
+            if waits_for_nobody(self.job) and not trouble.strike:
                 call.comm.barrier()  # Ranks that share a core would otherwise train one after the other.
             result.steps, result.own_steps = call.steps, result.own_steps + 1
             if call.steps % 8 == 0:

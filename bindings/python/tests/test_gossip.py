@@ -3,15 +3,18 @@
 import copy
 import os
 import pickle
+import random
 import signal
 import tempfile
+import time
+from pathlib import Path
 from unittest import mock
 
 import torch
 
 import gossamer
 from gossamer._checks import replicas
-from gossamer._torch import limits
+from gossamer._torch import earlier_keys, limits
 from gossamer.torch import Gossip, Outer
 from tests.forks import CONTEXT, Job
 from tests.ranks import HANG_SECONDS
@@ -341,3 +344,340 @@ class MeanModel(GraphCase):
             self.expect_close(torch.stack(means), torch.stack(owns).mean(0), allowed=1e-6)
             self.assertEqual(len(set(distances)), 1)
             self.assertTrue(all(torch.equal(each, ends[0]) for each in ends), config)
+
+
+class LikeOuter(Case):
+    """What Outer heals, honours or names, Gossip does too."""
+
+    WAYS = "Outer", "", "late=1", "codec=int8", "mixing=pairwise"
+
+    @staticmethod
+    def together(way, model, optimizer):
+        if way == "Outer":
+            return Outer(model, f"every=2 outer=none node=off {TCP}", optimizer=optimizer)
+        return Gossip(model, optimizer, f"{way} node=off {TCP}")
+
+    def test_master_weights_keep_moves_that_are_below_the_rounding(self):
+        """The ranks' moves differ, and have the mean 2**-11. A step of bfloat16 is 2**-7 here."""
+
+        class WithMasters(torch.optim.SGD):
+            pass
+
+        def work(rank, way, is_in_state):
+            model = point(2048).bfloat16()
+            model[0].data += 1
+            master = model[0].detach().float().requires_grad_()
+            optimizer = WithMasters(model.parameters(), 1) if is_in_state else torch.optim.SGD([master], 1)
+            with self.together(way, model, optimizer) as together:
+                together.step()
+                if is_in_state:
+                    optimizer.state[model[0]]["master"] = master
+                for _ in range(64):
+                    master.data += rank * 2**-11
+                    model[0].data.copy_(master)
+                    together.step()
+                together.flush()
+                state = together.state_dict()
+            with self.together(way, model, optimizer) as together:
+                together.load_state_dict(state)
+                return master.detach(), together.steps
+
+        for way in self.WAYS[1:]:
+            for is_in_state in False, True:
+                with self.subTest(way=way, is_in_state=is_in_state):
+                    masters, steps = zip(*self.results(Job(3, work, way, is_in_state)))
+                    self.expect_close(torch.stack(masters), torch.tensor(1 + 64 * 2**-11), allowed=2**-11)
+                    self.assertEqual(steps, (65,) * 3)
+
+    def test_a_batch_with_nan_spoils_no_buffer(self):
+        def work(rank, way):
+            model, optimizer = with_batch_norm()
+            with self.together(way, model, optimizer) as together:
+                train(model, optimizer, together, rank, range(3))
+                if rank == 0:
+                    model(torch.full((8, 32), float("nan"))).sum().backward()
+                    optimizer.step()
+                train(model, optimizer, together, rank, range(3, 8))
+                is_sound = bool(whole(model).isfinite().all())
+                together.flush()
+            return whole(model) if is_sound else None
+
+        for way in self.WAYS:
+            job = Job(3, work, way)
+            self.assertTrue(bool(self.common(job).isfinite().all()), way)
+            self.assertEqual([len(each.warnings) for each in job.ranks], [1, 0, 0], way)
+
+    def test_weights_that_are_loaded_before_a_flush_reach_all_ranks(self):
+        def work(rank, way, loaders, by_reset):
+            model, optimizer = with_batch_norm()
+            with self.together(way, model, optimizer) as together:
+                train(model, optimizer, together, rank, range(3))
+                if rank in loaders and by_reset:
+                    for each in model.parameters():
+                        each.data.fill_(7)
+                    together.reset()
+                elif rank in loaders:
+                    model.load_state_dict({name: torch.full_like(each, 7) for name, each in model.state_dict().items()})
+                together.flush()
+                for _ in range(4):
+                    together.step()
+            return flat(model)
+
+        for way in self.WAYS:
+            for case in ([1], False), ([2], True), ([0, 1, 2], False):
+                job = Job(3, work, way, *case)
+                self.expect_close(torch.stack(self.results(job)), torch.tensor(7.0), allowed=1e-4)
+                self.assertEqual([each.warnings for each in job.ranks], [[]] * 3, way)
+
+    def test_weights_that_are_loaded_before_a_step_are_honoured_or_named(self):
+        def work(rank, way):
+            model = point()
+            with self.together(way, model, torch.optim.SGD(model.parameters(), 1)) as together:
+                if rank == 1:
+                    model.load_state_dict({"0": torch.ones(4)})
+                for _ in range(4):
+                    together.step()
+                together.flush()
+            return flat(model)
+
+        self.expect_close(self.common(Job(3, work, "Outer")), torch.tensor(1.0))
+        for way in self.WAYS[1:]:
+            self.results(job := Job(3, work, way))
+            self.assertEqual([["call flush()" in text for text in each.warnings] for each in job.ranks], [[], [1], []])
+
+    def test_a_rank_that_resets_or_steps_alone_is_named_at_once(self):
+        def work(rank, config, resets):
+            model = point()
+            gossip = Gossip(model, torch.optim.SGD(model.parameters(), 1), f"{config} log=error timeout=1000")
+            for step in range(8 + (rank == 1 and not resets)):
+                if (rank, step, resets) == (1, 3, True):
+                    gossip.reset()
+                gossip.step()
+            gossip.flush()
+
+        for config in "", "late=1", "on_failure=continue", "node=2":
+            for resets in False, True:
+                errors = Job(4, work, config, resets).results()
+                self.assertEqual([each.status for each in errors], [gossamer.Status.MISMATCH] * 4, (config, errors))
+                self.expect_error(errors[1], "equally many steps", "reset()")
+
+    def test_a_new_head_is_trained_together(self):
+        def work(rank, way):
+            model = torch.nn.Sequential(point(), point())
+            with self.together(way, model, torch.optim.SGD(model.parameters(), 1)) as together:
+                model[1] = point(6)
+                model[1][0].data += 5 + rank
+                together.flush()
+                model[1][0].data += rank
+                together.step()
+                together.flush()
+            return flat(model[1])
+
+        for way in self.WAYS:
+            self.expect_close(self.common(Job(3, work, way)), torch.tensor(6.0))
+
+    def test_ranks_with_the_same_data_are_warned(self):
+        def work(rank, way, are_same):
+            model, optimizer = with_batch_norm()
+            with self.together(way, model, optimizer) as together:
+                together.step()  # as in a warm-up from the learning rate 0
+                train(model, optimizer, together, 0 if are_same else rank, range(4))
+                together.flush()
+
+        for way in self.WAYS:
+            for are_same in False, True:
+                self.results(job := Job(2, work, way, are_same))
+                self.assertEqual(["same local steps" in each for each in job.ranks[0].warnings], [1] * are_same, way)
+
+
+class Defaults(Case):
+    def test_powergossip_sends_a_factor_of_each_matrix_and_resumes(self):
+        def work(rank):
+            model = torch.nn.Sequential(torch.nn.Linear(200, 200), torch.nn.Linear(200, 100))
+            with Gossip(model, torch.optim.SGD(model.parameters(), 1), f"mixing=powergossip {TCP}") as gossip:
+                gossip.load_state_dict(gossip.state_dict())
+                before = gossip.stats().bytes_sent
+                gossip.step()
+                return gossip.stats().bytes_sent - before
+
+        for sent in self.results(Job(2, work)):
+            self.assertLess(sent, 4 * (200 + 200 + 300) + 300)  # two factors, the biases, and notes
+
+    def test_a_distributed_checkpoint_with_other_vectors_gives_the_state_its_keys(self):
+        saved = ["gossip.about the outer steps", "gossip.parameters of bfloat16", "model.weight"]
+        state = {"about the outer steps": b"", "parameters 0 of bfloat16 in float32": b""}
+        self.assertFalse(earlier_keys._fit_outer_steps(state, "gossip.", saved))
+        self.assertEqual(set(state), {"about the outer steps", "parameters of bfloat16"})
+
+    def test_a_state_of_a_ring_without_chords_goes_on_with_a_new_memory(self):
+        def work(rank):
+            model, saved = point(2048), None
+            for graph in "topology=hypercube", "":
+                config = f"mixing=choco:gamma=1 codec=int8 {graph} node=off {TCP}"
+                with Gossip(model, torch.optim.SGD(model.parameters(), 1), config) as gossip:
+                    if saved is None:
+                        model[0].data += rank
+                    else:
+                        model.load_state_dict(saved[0])
+                        gossip.load_state_dict(saved[1])
+                    for _ in range(2 if saved is None else 50):
+                        gossip.step()
+                    saved, gap = (copy.deepcopy(model.state_dict()), gossip.state_dict()), gossip.comm.spectral_gap()
+            return flat(model), gap
+
+        for size in 6, 7:
+            models, gaps = zip(*self.results(Job(size, work)))
+            self.expect_close(torch.stack(models), torch.tensor((size - 1) / 2), allowed=0.01)
+            self.assertGreater(gaps[0], 0.2)
+
+
+class WithoutWaiting(Case):
+    CONFIG = f"mixing=pairwise {TCP}"
+
+    def test_the_mean_is_conserved_under_any_order_of_events(self):
+        """The oracle adds up all moves. Each rank draws its own steps and pauses between the flushes."""
+
+        def moves_of(rank, turn):
+            chance = random.Random(100 * turn + rank)
+            return [(chance.uniform(-1, 2), chance.choice([0, 0, 0.001, 0.005])) for _ in range(chance.randrange(12))]
+
+        def work(rank, more):
+            model, ends = torch.nn.Sequential(point(50_000), point(3).double()), []
+            with Gossip(model, torch.optim.SGD(model.parameters(), 1), f"{self.CONFIG} {more}") as gossip:
+                for turn in range(6):
+                    for move, pause in moves_of(rank, turn):
+                        time.sleep(pause)
+                        for each in model.parameters():
+                            each.data += move
+                        gossip.step()
+                    if turn == 3:
+                        gossip.consensus_distance()
+                    gossip.flush()
+                    ends.append(flat(model))
+                self.assertEqual(gossip.steps, sum(len(moves_of(rank, turn)) for turn in range(6)))
+            return torch.stack(ends)
+
+        for size, more in (1, ""), (2, ""), (3, "progress=polling"), (5, "on_failure=continue"), (8, ""):
+            sums = [sum(move for rank in range(size) for move, _ in moves_of(rank, turn)) for turn in range(6)]
+            wanted = torch.tensor(sums).cumsum(0)[:, None] / size
+            self.expect_close(self.common(Job(size, work, more)), wanted, allowed=1e-4)
+
+    def test_each_rank_learns_what_only_other_ranks_see(self):
+        """A rank that learns alone ends 0.7 from the target. The barrier keeps ranks that share a core together."""
+
+        def work(rank, size, barrier):
+            target = 0.3 * torch.randn(32, 32, generator=torch.Generator().manual_seed(size))
+            is_seen = ((torch.arange(1024) + rank) % size < (size + 1) // 2).view(32, 32)
+            model = torch.nn.ParameterList([torch.nn.Parameter(torch.zeros(32, 32))])
+            optimizer = torch.optim.Adam(model.parameters())
+            with Gossip(model, optimizer, self.CONFIG) as gossip:
+                for step in range(200):
+                    optimizer.param_groups[0]["lr"] = 0.05 * min(1, 2 - step / 100)
+                    model[0].grad = (model[0].detach() - target) * is_seen
+                    optimizer.step()
+                    gossip.step()
+                    barrier.wait(HANG_SECONDS)
+            return float((model[0].detach() - target).norm() / target.norm())
+
+        for size in 3, 8, 13:
+            self.assertLess(max(self.results(Job(size, work, size, CONTEXT.Barrier(size)))), 0.2, f"{size} ranks")
+
+    def test_a_stopped_rank_holds_up_no_step_and_gets_no_queue(self):
+        def work(rank, sent):
+            model = point(50_000)
+            with Gossip(model, torch.optim.SGD(model.parameters(), 1), self.CONFIG) as gossip:
+                pid = int(gossip.comm.allgather(str(os.getpid()).encode())[1])
+                if rank == 0:
+                    os.kill(pid, signal.SIGSTOP)
+                    while not all(") T " in each.read_text() for each in Path(f"/proc/{pid}/task").glob("*/stat")):
+                        time.sleep(0.01)
+                    before = gossip.stats().bytes_sent
+                    for _ in range(100):
+                        model[0].data += 1
+                        gossip.step()
+                    sent.value = gossip.stats().bytes_sent - before
+                    os.kill(pid, signal.SIGCONT)
+                gossip.flush()
+            return flat(model)
+
+        sent = CONTEXT.Value("q", -1)
+        self.expect_close(self.common(Job(2, work, sent)), torch.tensor(50.0))
+        self.assertLess(sent.value, 3 * 4 * 50_000)
+
+    def test_a_checkpoint_of_one_rank_resumes_after_a_flush(self):
+        def work(rank, saved):
+            model = point()
+            with Gossip(model, torch.optim.SGD(model.parameters(), 1), self.CONFIG) as gossip:
+                for _ in range(2 + rank):
+                    model[0].data += 6 * rank
+                    gossip.step()
+                if saved:  # Exchanges of other weights may be under way.
+                    gossip.load_state_dict(saved[1])
+                    model.load_state_dict(saved[0])
+                    for _ in range(5):
+                        gossip.step()
+                gossip.flush()
+                return model.state_dict(), gossip.state_dict(), gossip.steps
+
+        saved = self.results(Job(2, work, None))[0]
+        job = Job(3, work, saved)
+        for weights, _, steps in self.results(job):
+            self.assertEqual((weights["0"].tolist(), steps), ([9] * 4, 2 + 5))
+        self.assertEqual([each.warnings for each in job.ranks], [[]] * 3)
+
+    def test_the_survivors_of_a_death_go_on_mixing_and_end_with_one_model(self):
+        def work(rank, made):
+            model = point(50_000)
+            config = f"{self.CONFIG} on_failure=continue log=error"
+            with Gossip(model, torch.optim.SGD(model.parameters(), 1), config) as gossip:
+                made.wait(HANG_SECONDS)
+                gossip.step()
+                if rank == 1:
+                    os.kill(os.getpid(), signal.SIGKILL)
+                while not gossip.comm.failed():
+                    time.sleep(0.01)
+                model[0].data += rank
+                while gossip.consensus_distance() > 0.01:
+                    gossip.step()
+                    time.sleep(0.002)
+                gossip.reset()  # No rank can hand its weights round any more.
+                gossip.flush()
+            return flat(model)
+
+        job = Job(4, work, CONTEXT.Barrier(4))
+        ends = [each.result() for rank, each in enumerate(job.ranks) if rank != 1]
+        self.expect_close(ends[0], torch.tensor(5 / 3), allowed=0.01)
+        self.assertTrue(all(torch.equal(each, ends[0]) for each in ends))
+
+    def test_a_model_of_16_bits_loses_nothing_to_rounding(self):
+        """bfloat16 has nothing between 256 and 258, so a mean in that type would round each move away."""
+
+        def work(rank, barrier):
+            model = point().bfloat16()
+            model[0].data += 256
+            with Gossip(model, torch.optim.SGD(model.parameters(), 1), self.CONFIG) as gossip:
+                for turn in range(40):
+                    model[0].data += 2 * (rank == 0 and turn % 10 == 0)
+                    gossip.step()
+                    time.sleep(0.001)
+                    barrier.wait(HANG_SECONDS)
+                gossip.flush()
+            return flat(model).float()
+
+        self.expect_close(self.common(Job(2, work, CONTEXT.Barrier(2))), torch.tensor(260.0), allowed=0)
+
+    def test_what_cannot_work_is_refused_at_the_creation(self):
+        def work(rank, more):
+            model = point(2048)
+            Gossip(model, torch.optim.SGD(model.parameters(), 1), f"{self.CONFIG} node=off log=error {more}")
+
+        for more, word in (
+            ("every=4", "every="),
+            ("outer=nesterov", "outer="),
+            ("late=1", "late="),
+            ("codec=int8", "int8"),
+            ("topology=exponential", "both ways"),
+            ("staleness=2", "staleness="),
+        ):
+            for error in Job(4, work, more).results():
+                self.expect_error(error, word)

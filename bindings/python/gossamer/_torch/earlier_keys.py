@@ -8,13 +8,14 @@ and the checkpoint. So the default planner gets a first step, which changes noth
 from __future__ import annotations
 
 import functools
+import re
 from collections.abc import Collection, Iterator
 from typing import Any
 
 import torch
 
 from .._core.pickles import NO_STATE
-from .._training.outer_steps import ABOUT, BEGINS_ANEW, IS_COMMON
+from .._training.local_steps import ABOUT, BEGINS_ANEW, IS_COMMON
 from .module_weights import VECTORS
 
 _EARLIER_KEY = "_gossamer_earlier_key"  # an attribute of tensors
@@ -68,16 +69,16 @@ def _fit_tensors(state: dict[Any, Any], prefix: str, saved: Collection[str]) -> 
 
 
 def _fit_outer_steps(state: dict[Any, Any], prefix: str, saved: Collection[str]) -> bool:
-    """Returns whether the checkpoint has an earlier version's outer steps. The state then gets their keys."""
-    if ABOUT not in state or prefix + ABOUT in saved:
+    """Gives a state of outer steps or gossip the checkpoint's keys. Returns whether these are from before ABOUT."""
+    if ABOUT not in state:
         return False
     theirs = list(filter(_is_of_outer_steps, (path.removeprefix(prefix) for path in saved if path.startswith(prefix))))
-    if theirs:
+    if theirs and set(theirs) != set(filter(_is_of_outer_steps, state)):
         for key in list(filter(_is_of_outer_steps, state)):
             del state[key]
         state.update(dict.fromkeys(theirs, NO_STATE))
-    return bool(theirs)
+    return bool(theirs) and ABOUT not in theirs
 
 
 def _is_of_outer_steps(key: object) -> bool:
-    return key in (ABOUT, BEGINS_ANEW) or str(key).startswith(f"{VECTORS} of ")
+    return key in (ABOUT, BEGINS_ANEW) or re.match(rf"{VECTORS}( \d+)? of ", str(key)) is not None

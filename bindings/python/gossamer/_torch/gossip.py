@@ -10,16 +10,19 @@ from typing import Any, cast
 import torch
 
 from .._checks.replicas import real, share_tensors
-from .._core.config import with_gossip_defaults
+from .._core.config import given, with_gossip_defaults
 from .._core.errors import Error, refuse
+from .._training.local_steps import LocalSteps
 from .._training.neighbours import is_survived
-from .._training.outer_steps import OuterSteps
+from .._training.pairwise_steps import PairwiseSteps
 from .._training.rules import Rule
 from .islands import Island
 from .optimisers import OneOrSeveral
 from .outer import Outer
 from .survivors import Survivors
 from .vectors import Vector
+
+_WITHOUT_ROUNDS = {"every": "1", "period": "none", "outer": "none"}
 
 
 class Gossip(Outer):
@@ -35,13 +38,14 @@ class Gossip(Outer):
         gossip.flush()
 
     All ranks make the object together, and begin with the parameters and buffers of rank 0. The class has all methods
-    of `Outer`. Under push-sum it divides each step by the rank's weight.
+    of `Outer`. Under push-sum it divides each step by the rank's weight. Under `mixing=pairwise` a step waits for no
+    other rank, and the ranks may make unequally many steps. Call `flush` on all ranks after you have loaded weights.
 
     Args:
         module: The model, without DistributedDataParallel and FSDP2.
         optimizer: The module's optimiser, or a list of its optimisers. Each rank keeps its own moments.
-        config: Settings as text, such as `late=1` (docs/configuration.md). Unless the text names these keys, it gets
-            `mixing=average`, or `mixing=choco` beside a codec, `outer=none`, and a graph that suits the method.
+        config: Settings as text, such as `mixing=pairwise` (docs/configuration.md). Unless the text names these keys,
+            it gets `mixing=average`, or `mixing=choco` beside a codec, `outer=none`, and a suitable graph.
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
         local: The names of parameters, buffers and layers that stay each rank's own.
         keep: Further objects that a flush makes alike, such as a moving average of the weights.
@@ -62,6 +66,9 @@ class Gossip(Outer):
     ) -> None:
         if Island(module, local).is_parallel:
             Rule.GOSSIP_ON_ISLANDS.refuse()
+        for key, value in _WITHOUT_ROUNDS.items() if given(config, "mixing") == "pairwise" else ():
+            if given(config, key) not in (None, value):
+                Rule.PAIRWISE_WITH_ROUNDS.refuse(key=key)
         super().__init__(module, with_gossip_defaults(config), group, optimizer=optimizer, local=local, keep=keep)
 
     def consensus_distance(self) -> float:
@@ -92,10 +99,14 @@ class Gossip(Outer):
                 self._weights.finish_flush_among_survivors()
             yield
 
+    def _local_steps(self) -> LocalSteps:
+        is_pairwise = self.comm.config_value("mixing") == "pairwise"
+        return PairwiseSteps(self.comm, self._weights) if is_pairwise else super()._local_steps()
+
     def _means(self) -> Iterator[tuple[Vector, torch.Tensor, torch.Tensor]]:
         """Each vector, with this rank's present values and the mean of all ranks' values."""
         if self._weights.have_changed():
             refuse("layers were frozen, unfrozen, replaced or cast: call step() or flush() before you ask for the mean")
-        for vector in cast("Sequence[Vector]", cast(OuterSteps, self._steps).vectors):
+        for vector in cast("Sequence[Vector]", cast(LocalSteps, self._steps).vectors):
             own = vector.present_values()
             yield vector, own, vector.tensor.mix_mean(own, out=torch.empty_like(own))

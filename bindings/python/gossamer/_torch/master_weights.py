@@ -11,7 +11,7 @@ import torch
 
 from .._checks.replicas import fingerprint, has_values, real
 from .._core.errors import refuse
-from .optimisers import Optimisers, parameters_of
+from .optimisers import Optimisers, parameters_of, steps_in_place
 
 _SAMPLED = 1024  # elements of one parameter
 _MOST_UNDONE = 3  # exchanges in a row
@@ -66,14 +66,14 @@ class MasterWeights:
         return [each for each in self._optimisers.parameters() if each.requires_grad and id(each) not in known]
 
     @contextlib.contextmanager
-    def writing(self) -> Iterator[None]:
-        """Around all that may write into the module."""
+    def writing(self) -> Iterator[list[tuple[torch.Tensor, torch.Tensor]]]:
+        """Around all that may write into the module. Yields pairs of a parameter and its master."""
         masters = self._masters()
         trained = [each for each in self._module.parameters() if each.requires_grad]
         sampled = max(trained, key=torch.numel, default=None)
         before = None if sampled is None else _sample_of(sampled)
         try:
-            yield
+            yield masters
         finally:
             for parameter, master in masters:
                 new, old = real(parameter), real(master)
@@ -102,7 +102,7 @@ class MasterWeights:
         steps undo the exchanges, too, and rightly so."""
         self._optimisers.find_owners([parameter])
         owners = [each for each in self._optimisers if any(parameter is other for other in parameters_of(each))]
-        return any(type(each).__module__.startswith("torch.optim") for each in owners)
+        return any(map(steps_in_place, owners))
 
     def _halves(self) -> list[torch.Tensor]:
         return [each for each in self._module.parameters() if _is_narrow(each) and has_values(each)]

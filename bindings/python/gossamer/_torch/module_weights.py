@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import contextlib
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Callable, Optional
 
 import torch
@@ -26,10 +27,11 @@ from .._core.communicator import Comm
 from .._training.rules import Rule
 from .._training.weights import Weights
 from .limits import Limits
-from .optimisers import Optimisers, living
+from .optimisers import Optimisers, living, parameters_of, steps_in_place
 from .selection import Selection, Tensors
+from .spare_buffers import SpareBuffers
 from .survivors import Survivors
-from .vectors import Vector, is_stack, vectors_of
+from .vectors import Vector, is_stack, vectors_for_gossip, vectors_of
 
 VECTORS = "parameters"  # begins the names of the tensors of outer steps
 
@@ -75,7 +77,11 @@ class ModuleWeights(Weights):
         self.survivors: Optional[Survivors] = None  #: `register` makes this object.
         self._is_fixed = is_fixed
         self._splits_stacks: Optional[bool] = None  # by the configuration, unless a loaded state says otherwise
-        self._has_other_sides = False  # than the registered vectors
+        self._has_single_matrices: Optional[bool] = None  # the same, under gossip
+        self._is_wide = False  # whether gossip mixes parameters of 16 bits in float32
+        self._masters: dict[int, torch.Tensor] = {}  # by the parameter's id, during an exchange
+        self._needs_other_vectors = False  # than the registered vectors
+        self._spare_buffers = SpareBuffers(module)
         self._limits = Limits()
         self._gossips = False
         self._piece = piece_length(module.parameters())
@@ -98,15 +104,44 @@ class ModuleWeights(Weights):
         self.selection.take_stock()
         if self._splits_stacks is None:
             self._splits_stacks = not self._is_fixed and comm.config_value("outer").startswith("adaptive")
-        self._has_other_sides = False
-        self._gossips = comm.config_value("mixing") != "mean"
+        self._needs_other_vectors = False
+        mixing = comm.config_value("mixing").partition(":")[0]
+        self._gossips = mixing != "mean"
+        if self._has_single_matrices is None:
+            self._has_single_matrices = mixing == "powergossip"
+            self._is_wide = self._gossips and self._may_have_masters()
+        self._is_wide |= mixing == "pairwise"  # Rounding would change the mean in each exchange.
         name, parameters = f"{VECTORS} {self.shard}".strip(), list(self.parameters.values())
-        vectors = vectors_of(comm, name, parameters, splits_stacks=self._splits_stacks)
+        if self._gossips:
+            masters = self._masters if self._is_wide else None
+            vectors = vectors_for_gossip(comm, name, parameters, masters, self._has_single_matrices)
+        else:
+            vectors = vectors_of(comm, name, parameters, splits_stacks=self._splits_stacks)
         self.survivors = self.survivors or Survivors(comm)
         self.selection.watch_frozen()
         self._copies = {id(parameter): part for vector in vectors for parameter, part in vector.parts()}
         self.watch_loads()
         return vectors
+
+    @contextlib.contextmanager
+    def beside(self, masters: Iterable[tuple[torch.Tensor, torch.Tensor]]) -> Iterator[None]:
+        """Around an exchange. masters: pairs of a parameter and its master weights. A state of an earlier version has
+        narrow vectors, although there are masters."""
+        self._masters.update((id(parameter), master) for parameter, master in masters if self._gossips)
+        if not self._is_wide and not self._masters.keys().isdisjoint(map(id, self.parameters.values())):
+            self._is_wide = self._needs_other_vectors = True
+        try:
+            yield
+        finally:
+            self._masters.clear()
+
+    def _may_have_masters(self) -> bool:
+        """An optimiser may make its masters in its first step, which a rank may skip. So only its class can tell all
+        ranks alike."""
+        halves = [each for each in self.parameters.values() if each.dtype in (torch.float16, torch.bfloat16)]
+        self.optimisers.find_owners(halves)
+        in_place = {id(each) for owner in filter(steps_in_place, self.optimisers) for each in parameters_of(owner)}
+        return not in_place.issuperset(map(id, halves))
 
     def watch_loads(self) -> None:
         self._remove_hooks()
@@ -141,6 +176,8 @@ class ModuleWeights(Weights):
 
     def about(self) -> dict[str, Any]:
         about: dict[str, Any] = {"names": list(self.selection.wanted()), "splits_stacks": self._splits_stacks}
+        if self._gossips:
+            about.update(is_wide=self._is_wide, has_single_matrices=self._has_single_matrices)
         if not self._is_fixed:  # A Group saves a checksum with its progress.
             about["checksum"] = self.checksum()
         if not self._is_fixed and self.trained_alone():
@@ -153,13 +190,17 @@ class ModuleWeights(Weights):
             self.selection.takes_ignored = about.get("takes_ignored", not about)
             self.selection.keep_only(about.get("names", self.selection.trained()))
             did_split, self._splits_stacks = self._splits_stacks, about.get("splits_stacks", False)
-            self._has_other_sides = did_split != self._splits_stacks and any(map(is_stack, self.parameters.values()))
+            has_other_sides = did_split != self._splits_stacks and any(map(is_stack, self.parameters.values()))
+            was = self._is_wide, self._has_single_matrices
+            self._is_wide = about.get("is_wide", False)
+            self._has_single_matrices = about.get("has_single_matrices", False)
+            self._needs_other_vectors = has_other_sides or was != (self._is_wide, self._has_single_matrices)
         self.loaded_about = about
         self._frozen_steps = {}
         self._limits.forget()
 
     def have_changed(self) -> bool:
-        return self._has_other_sides or self.selection.change() is not None
+        return self._needs_other_vectors or self.selection.change() is not None
 
     def were_loaded(self, *, forgets: bool = True) -> bool:
         """Not if the program has put the weights back, as after a validation with averaged weights."""
@@ -229,6 +270,12 @@ class ModuleWeights(Weights):
         mean = self.survivors.mean_of(own.nan_to_num(0, 0, 0))
         for tensor, part in zip(values, mean.where(~own.isinf(), own).split([each.numel() for each in values])):
             tensor.copy_((part if tensor.is_floating_point() else part.round()).view(tensor.shape))
+
+    def keep_spare_buffers(self) -> None:
+        self._spare_buffers.keep()
+
+    def restore_spare_buffers(self) -> None:
+        self._spare_buffers.restore()
 
     def clear_moments(self) -> None:
         self.optimisers.find_owners(self.parameters.values())

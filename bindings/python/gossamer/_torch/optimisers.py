@@ -23,6 +23,11 @@ def parameters_of(optimiser: torch.optim.Optimizer) -> list[torch.Tensor]:
     return [each for group in optimiser.param_groups for each in group["params"]]
 
 
+def steps_in_place(optimiser: torch.optim.Optimizer) -> bool:
+    """Whether this is one of PyTorch's own optimisers, which keep no master weights."""
+    return type(optimiser).__module__.startswith("torch.optim")
+
+
 def hides_its_groups(optimiser: object) -> bool:
     """Whether this is a wrapper without `param_groups`. Only a search finds the optimiser inside."""
     return not hasattr(optimiser, "param_groups") and (hasattr(optimiser, "step") or hasattr(optimiser, "state"))

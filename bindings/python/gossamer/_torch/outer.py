@@ -16,7 +16,8 @@ from .._core.devices import on_device
 from .._core.errors import refuse
 from .._core.news import tell_of_own_checkpoint, warn_for_job, warn_of_dropped_defaults
 from .._core.report import Report
-from .._training.outer_steps import OuterSteps
+from .._training.local_steps import LocalSteps
+from .._training.outer_steps import outer_steps_for
 from .._training.rules import Rule, has_period
 from .._training.watches import SolitudeWatch
 from .earlier_keys import accept_earlier_keys
@@ -33,7 +34,7 @@ from .training_state import TrainingState
 
 
 class _ReplicasSteps:
-    """Takes the place of OuterSteps on a rank that gets the results from the first of its replicas."""
+    """Takes the place of LocalSteps on a rank that gets the results from the first of its replicas."""
 
     def __init__(self, comm: Comm, weights: ModuleWeights) -> None:
         self._comm = comm
@@ -135,7 +136,7 @@ class Outer(Closing):
                 stacklevel=2,
             )
         self._kept = TrainingState(self.comm, self._weights, (), keep) if keep else None
-        self._steps = (OuterSteps if island.exchanges else _ReplicasSteps)(self.comm, self._weights)
+        self._steps = self._local_steps() if island.exchanges else _ReplicasSteps(self.comm, self._weights)
         with self._exchanging():
             self._steps.start()
             if self._kept is not None:
@@ -175,7 +176,8 @@ class Outer(Closing):
     def reset(self) -> None:
         """Says that the program has overwritten the parameters, so that the next exchange begins anew from them,
         without momentum. `load_state_dict` of the module needs no such call. If only some ranks call it, all ranks get
-        the parameters of the first of those."""
+        the parameters of the first of those. Under gossip with neighbours all ranks must call it, unless `flush` comes
+        next."""
         self._island.reshard()
         self._weights.loaded_about = {}
         self._steps.reset()
@@ -212,6 +214,9 @@ class Outer(Closing):
         self._weights.close()
         self.comm.close()
 
+    def _local_steps(self) -> LocalSteps:
+        return outer_steps_for(self.comm, self._weights)
+
     def _average(self) -> None:
         """Collective, without islands. Makes the ranks alike as a flush does, but leaves the common model and the
         master weights alone. So the program may put other weights back afterwards."""
@@ -228,7 +233,7 @@ class Outer(Closing):
         save_moments_of_one_rank()
         self.comm.set_step(self.steps)
         shares = self._weights.shares
-        with self._masters.writing():
+        with self._masters.writing() as masters, self._weights.beside(masters):
             yield
             self._hand_round(list(self._weights.parameters) if self._weights.shares == shares else None)
 

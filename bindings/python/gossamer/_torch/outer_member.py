@@ -9,7 +9,8 @@ from typing import Any, Optional
 from .._core.communicator import Comm, Step
 from .._core.errors import Error, Status
 from .._core.news import warn_for_job
-from .._training.outer_steps import ABOUT, BEGINS_ANEW, OuterSteps
+from .._training.local_steps import ABOUT, BEGINS_ANEW
+from .._training.outer_steps import OuterSteps
 from .._training.rules import Rule
 from .master_weights import MasterWeights
 from .member import Member, Phase

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Optional
 
 import torch
 
 from .._checks.replicas import is_finite, local, piece_length, real
-from .._core.communicator import Comm
+from .._core.communicator import Comm, Tensor
 from .._core.devices import await_device, host_memory
 from .buckets import real_form
 from .large_states import room_for_state
 from .placement import device_of
 
 _LEAST_SIDE_IN_STACK = 32  # The kernels of one-dimensional convolutions are shorter.
+_LEAST_SIDE_OF_MATRIX = 8  # as in lib/state/matrices.hpp
 
 
 def is_stack(parameter: torch.Tensor) -> bool:
@@ -35,19 +36,15 @@ def sides_of(parameter: torch.Tensor, splits_stacks: bool = True) -> list[tuple[
 class Vector:
     """A copy of parameters of one type, or of their gradients, in host memory."""
 
-    def __init__(
-        self, comm: Comm, name: str, parameters: Sequence[torch.Tensor], codec: Optional[str], splits_stacks: bool
-    ) -> None:
+    def __init__(self, tensor: Tensor, parameters: Sequence[torch.Tensor], dtype: str) -> None:
+        self.tensor = tensor
         self.parameters = parameters
-        dtype = real_form(parameters[0])[0]
         count = sum(real(each).numel() for each in parameters)
         self.values = host_memory([count], getattr(torch, dtype), device_of(parameters)).zero_()
         self._all = self._written = range(count)
         self._corrected = range(0)  # The mix under way adds a late result to these elements.
         self._is_added_on_device = False  # Then `values` has zeros there, and the next field has the former values.
         self._uncorrected = torch.empty(0, device="cpu")
-        sides = [pair for each in parameters for pair in sides_of(each, splits_stacks)]
-        self.tensor = comm._packed_tensor(f"{name} of {dtype}", sides, dtype, codec)
 
     def read(self, tensors: Optional[Sequence[torch.Tensor]] = None) -> None:
         """From the parameters, or from tensors like them."""
@@ -78,7 +75,7 @@ class Vector:
 
     def present_values(self) -> torch.Tensor:
         """The parameters as a new vector in host memory. `values` stays as it is."""
-        return torch.cat([real(each).reshape(-1).cpu() for each in self.parameters])
+        return torch.cat([real(each).reshape(-1).cpu() for each in self.parameters]).to(self.values.dtype)
 
     def write_from(self, values: torch.Tensor) -> None:
         """Gives the parameters the values of such a vector."""
@@ -149,11 +146,80 @@ class Vector:
                 tensor.copy_(dense)
 
 
+class WideVector(Vector):
+    """Parameters of 16 bits in float32, with the precision of their master weights. A round that rounded to 16 bits
+    would wipe out the small moves that masters exist for. masters: by the parameter's id, during an exchange."""
+
+    def __init__(self, tensor: Tensor, parameters: Sequence[torch.Tensor], masters: Mapping[int, torch.Tensor]) -> None:
+        super().__init__(tensor, parameters, "float32")
+        self._masters = masters
+
+    def read(self, tensors: Optional[Sequence[torch.Tensor]] = None) -> None:
+        for parameter, copy in self.parts():
+            narrow = real(parameter).cpu()
+            if id(parameter) in self._masters:
+                precise = real(self._masters[id(parameter)]).to(copy)
+                is_current = precise.to(narrow.dtype) == narrow  # The parameter may have been overwritten.
+                copy.copy_(torch.where(is_current, precise, narrow.to(copy)))
+            else:  # The vector keeps what the last write has rounded away.
+                copy.sub_(copy.to(narrow.dtype)).nan_to_num_(0, 0, 0).add_(narrow)
+
+    def write(self, tensors: Optional[Sequence[torch.Tensor]] = None) -> None:
+        super().write()
+        for parameter, copy in self.parts():
+            if id(parameter) in self._masters:
+                real(self._masters[id(parameter)]).copy_(copy)
+
+    def read_due(self) -> None:
+        self.read()
+
+    def write_due(self) -> None:
+        self.write()
+
+
+def _by_type(parameters: Sequence[torch.Tensor]) -> list[tuple[str, list[torch.Tensor]]]:
+    by_type: dict[str, list[torch.Tensor]] = {}
+    for parameter in parameters:
+        by_type.setdefault(real_form(parameter)[0], []).append(parameter)
+    return [(dtype, by_type[dtype]) for dtype in sorted(by_type)]
+
+
 def vectors_of(
     comm: Comm, name: str, parameters: Sequence[torch.Tensor], codec: Optional[str] = None, splits_stacks: bool = False
 ) -> list[Vector]:
     """One for each type among the parameters."""
-    by_type: dict[str, list[torch.Tensor]] = {}
-    for parameter in parameters:
-        by_type.setdefault(real_form(parameter)[0], []).append(parameter)
-    return [Vector(comm, name, by_type[dtype], codec, splits_stacks) for dtype in sorted(by_type)]
+    vectors = []
+    for dtype, alike in _by_type(parameters):
+        sides = [pair for each in alike for pair in sides_of(each, splits_stacks)]
+        vectors.append(Vector(comm._packed_tensor(f"{name} of {dtype}", sides, dtype, codec), alike, dtype))
+    return vectors
+
+
+def vectors_for_gossip(
+    comm: Comm,
+    name: str,
+    parameters: Sequence[torch.Tensor],
+    masters: Optional[Mapping[int, torch.Tensor]],
+    has_single_matrices: bool,
+) -> list[Vector]:
+    """Like `vectors_of`. With `masters`, parameters of 16 bits get a WideVector. With `has_single_matrices`, each
+    matrix is a tensor of its own, as mixing=powergossip needs it."""
+
+    def vector_of(title: str, dtype: str, alike: list[torch.Tensor], is_matrix: bool) -> Vector:
+        is_wide = masters is not None and dtype in ("float16", "bfloat16")
+        title, held = (f"{title} of {dtype} in float32", "float32") if is_wide else (f"{title} of {dtype}", dtype)
+        sides = [pair for each in alike for pair in sides_of(each, splits_stacks=False)]
+        if is_matrix:
+            tensor = comm.tensor(title, shape=sides[0], dtype=held)
+        else:
+            tensor = comm._packed_tensor(title, sides, held, None)
+        return WideVector(tensor, alike, masters) if masters is not None and is_wide else Vector(tensor, alike, dtype)
+
+    vectors: list[Vector] = []
+    packed = []
+    for number, each in enumerate(parameters):
+        if has_single_matrices and min(sides_of(each, splits_stacks=False)[0]) >= _LEAST_SIDE_OF_MATRIX:
+            vectors.append(vector_of(f"{name} {number}", real_form(each)[0], [each], is_matrix=True))
+        else:
+            packed.append(each)
+    return vectors + [vector_of(name, dtype, alike, is_matrix=False) for dtype, alike in _by_type(packed)]

@@ -1,4 +1,4 @@
-"""What `OuterSteps` does in another way if the ranks gossip with their neighbours, and so have no common model."""
+"""Helpers for ranks that gossip with their neighbours, and so have no common model."""
 
 from __future__ import annotations
 

@@ -1,57 +1,21 @@
 """Outer steps of a model under any framework: the core of `torch.Outer`, `torch.Group` and `keras.Outer`.
 
 The library computes the pseudo-gradients, averages them, and moves the global parameters, which the manual calls the
-common model. This file copies the weights to the library and back, and decides when the outer steps begin anew.
-docs/contributing/outer_steps.md names the stations of an exchange.
+common model. This file decides when the outer steps begin anew.
 """
 
 from __future__ import annotations
 
-import enum
-import json
-import math
-import struct
-import warnings
-from collections.abc import Mapping, Sequence
-from typing import Optional
-
-from .._checks.replicas import expect_same_layout, gather_json
-from .._core.communicator import Comm, Tensor
-from .._core.errors import Error, Status, refuse
-from .._core.pickles import NO_STATE, is_state
-from .neighbours import is_one_ranks_state, is_survived, read_step
+from .._core.communicator import Comm
+from .._core.errors import Error, Status
+from .gossip_steps import GossipSteps
+from .local_steps import LocalSteps
 from .notes import Note, Notes, Tally
-from .watches import NonFiniteWatch, PeriodWatch, SameStepsWatch
-from .weights import Vector, Weights
-
-ABOUT = "about the outer steps"  # a key of states; the other keys are names of tensors
-BEGINS_ANEW = "begins anew"  # States without ABOUT have this key between a change of weights and the next exchange.
-IS_COMMON = "common to all ranks"  # States without ABOUT get this key when a distributed checkpoint is loaded.
-_SAME_LAYERS = "Before loading, freeze and unfreeze the same layers as when saving, and keep the configuration"
-_SAME_CALLS = "All ranks must take equally many steps, flush in the same step, and load checkpoints of one step"
-_AT_MULTIPLES = "Under period= end the loop and flush only when `steps` is a multiple of every="
+from .weights import Weights
 
 
-def _saver_of(saved: bytes) -> int:
-    """The rank that has saved a tensor's state without ABOUT. Such states have the format GOSSTSR4, in which that rank
-    follows the header (lib/state/saved_state.hpp)."""
-    return struct.unpack_from("=104xi", saved)[0]
-
-
-class Origin(enum.Enum):
-    """Where a rank's weights come from. The origin decides what the next exchange does with the weights."""
-
-    #: From the common model, by local steps. The next exchange is an outer step. `accept_weights` sets this origin.
-    TRAINED = enum.auto()
-    #: From a checkpoint, whose state `load_state_dict` has loaded. Weights that the program loads before its next step
-    #: belong to that state. That step makes the origin TRAINED.
-    RESUMED = enum.auto()
-    #: From the program, which has loaded them or called `reset`. The next exchange makes all ranks begin anew.
-    LOADED = enum.auto()
-
-
-class OuterSteps:
-    """Keeps a model and the library's common model in step.
+class OuterSteps(LocalSteps):
+    """Local steps under mixing=mean.
 
     The library takes all that has happened to the weights since the last exchange for training, and gives it momentum.
     A rank whose program has loaded or replaced weights says so in a note that travels beside its next exchange. All
@@ -60,80 +24,15 @@ class OuterSteps:
     """
 
     def __init__(self, comm: Comm, weights: Weights) -> None:
-        self._comm = comm
-        self._weights = weights
-        self._every = int(comm.config_value("every"))
-        self._is_late = comm.config_value("late") != "0"
-        #: Whether the ranks' weights differ even after an exchange.
-        self.is_in_fragments = self._is_late or comm.config_value("fragments") != "1"
-        self.has_period = comm.config_value("period") != "none"
-        # Gossip with neighbours waits for no other ranks, and may outlive them.
-        self._notes = Notes(comm) if comm.config_value("mixing") == "mean" else None
-        self._vectors: Sequence[Vector] = ()
-        self._origin = Origin.TRAINED
-        self._step_offset = 0  # `steps` minus the library's count, which begins anew with the outer steps
-        self._last_exchange_step = 0  # `steps` at the last exchange
-        self._nonfinite = NonFiniteWatch(comm, weights)
-        self._same_steps = SameStepsWatch(comm, weights)
-        self.period = PeriodWatch(comm)
-        self._register()
-
-    # ---- Ranks that stay together ----------------------------------------------------------------------------------
-
-    def start(self, root: int = 0) -> None:
-        """Collective. All ranks begin with the weights of rank `root`."""
-        self._weights.share(self._comm, root, trained=True)
-        self.begin_anew()
-        self.exchange(flushes=True)
-
-    @property
-    def steps(self) -> int:
-        """All steps of the training, with those that period= has left out."""
-        return self._step_offset + self.steps_since_anew
-
-    @property
-    def steps_since_anew(self) -> int:
-        return self._vectors[0].tensor.mix_steps()
-
-    @property
-    def vectors(self) -> Sequence[Vector]:
-        return self._vectors
-
-    def is_due(self) -> bool:
-        """Whether the next step needs the weights, or changes them."""
-        return self._vectors[0].tensor.mix_is_due()
-
-    def step(self) -> None:
-        """Counts a local step, and makes the exchange that is due."""
-        self.notice_loads()
-        is_due = self.is_due()
-        if self.has_period:
-            self.period.count(left_out=self._comm._steps_until_due(self.steps_since_anew) - 1 if is_due else 0)
-        if is_due:
-            self._synchronise(flushes=False)
-        else:
-            self.count()
+        self._notes = Notes(comm)
+        super().__init__(comm, weights)
 
     def flush(self) -> None:
-        try:
-            self._synchronise(flushes=True)
-        except Error as error:
-            if self._notes is None and error.status == Status.NUMERIC:
-                self._finish_flush()  # Only some ranks get this status from a round, and the other ranks go on.
-            raise
-        self._finish_flush()
+        self._synchronise(flushes=True)
+        self._weights.finish_flush(self._comm)
 
-    def _finish_flush(self) -> None:
-        if self._notes is None:  # The flush was only one more round with the neighbours.
-            for vector in self._vectors:
-                vector.tensor.mix_mean(vector.values)
-                vector.write()
-        try:
-            self._weights.finish_flush(self._comm)
-        except Error as error:
-            if not is_survived(error, self._comm):
-                raise
-            self._weights.finish_flush_among_survivors()
+    def _make_due_exchange(self) -> None:
+        self._synchronise(flushes=False)
 
     def _synchronise(self, flushes: bool) -> None:
         """`OuterMember._synchronise` makes the same calls, within the steps of a group."""
@@ -144,233 +43,11 @@ class OuterSteps:
             self.exchange(flushes=True)
         self.expect_recovery()
 
-    # ---- The parts of a synchronisation, between which a group begins and ends its steps -----------------------------
-
-    def exchange(self, flushes: bool, note: Optional[Note] = None) -> Note:
-        """One outer step or flush. Returns the sum of the ranks' notes. If that sum `begins_anew`, the weights are as
-        they were, and `share_after`, `begin_anew` and a flush are due. note: given in a step of a group, which this
-        call ends."""
-        is_finite, mine = self._inspect(flushes, note or Note())
-        if not mine.changed:
-            self._read(flushes, contributes=is_finite and not mine.idle)
-        tally = self._mix(mine, ends_step=note is not None)
-        self._last_exchange_step = self.steps
-        if not (mine.begins_anew or tally.notes.begins_anew):
-            self._write()
-        elif not mine.changed:
-            self.snapshot_weights()
-        self._same_steps.judge(tally)
-        self.period.judge(tally.notes)
-        self._nonfinite.warn()
-        return tally.notes
-
-    def share_after(self, heard: Note) -> None:
-        """Collective. Gives ranks what the notes show them to lack: loaded weights, new layers, healthy buffers."""
-        if not (heard.begins_anew or heard.nonfinite):
-            return
-        if heard.changed:
-            self._weights.agree(self._comm)
-            expect_same_layout(self._comm, self._weights.layout())
-        needs_healing = self._nonfinite.needs_healing
-        everybodys = gather_json(self._comm, [self._origin is Origin.LOADED, needs_healing])
-        loaders = [rank for rank, (has_loaded, _) in enumerate(everybodys) if has_loaded]
-        healthy = [rank for rank, (_, is_nonfinite) in enumerate(everybodys) if not is_nonfinite]
-        if heard.nonfinite and healthy:  # weights that are newly trained have no earlier values to return to
-            self._weights.share(self._comm, healthy[0], trained=bool(heard.changed), takes=needs_healing)
-        if heard.begins_anew:
-            self._weights.share(self._comm, (loaders or [0])[0], trained=0 < len(loaders) < len(everybodys))
-        self._nonfinite.needs_healing = False
-
-    def begin_anew(self) -> None:
-        """On all ranks, before a flush."""
-        self._step_offset = self.end_of_period(self.steps)
-        if self._weights.have_changed():
-            self._register()
-        self.drop_state()
-        self.accept_weights()
-        if self._notes is not None:  # The checksums travel with the notes.
-            self._same_steps.start()
-
-    def end_of_period(self, steps: int) -> int:
-        """Under period= a new beginning leaves out the rest of a period, so that all ranks reach each multiple of
-        every=."""
-        return steps + -steps % self._every if self.has_period else steps
-
-    def expect_recovery(self) -> None:
-        """Last of all, so that no other rank is left waiting for this one."""
-        self._nonfinite.expect_recovery()
-
-    def count(self) -> None:
-        """A local step that is not due."""
-        for vector in self._vectors:
-            vector.tensor.mix(vector.values)
-
-    # ---- The origin of the weights -----------------------------------------------------------------------------------
-
-    @property
-    def is_loaded(self) -> bool:
-        """Whether this rank will ask the others to begin anew."""
-        self.notice_loads()
-        return self._origin is Origin.LOADED
-
-    def notice_loads(self) -> None:
-        """After each step, since weights that are put back a step later are other weights."""
-        were_loaded = self._weights.were_loaded()
-        if self._origin is Origin.RESUMED:
-            self._origin = Origin.TRAINED
-        elif self._origin is Origin.TRAINED and were_loaded:
-            if self._notes is not None:
-                self._origin = Origin.LOADED
-            elif self._comm.config_value("outer") != "none":  # no note could tell the other ranks
-                warnings.warn(
-                    "gossamer: weights were loaded, and under gossip with neighbours the outer momentum takes that for "
-                    "training. After loading, call reset() on all ranks",
-                    RuntimeWarning,
-                    stacklevel=2,
-                )
-
-    def reset(self) -> None:
-        """Treats the present weights as loaded."""
-        self._origin = Origin.LOADED
-        self.snapshot_weights()
-
-    def accept_weights(self) -> None:
-        """Says that the present weights belong to the present common model, however they have come into the model."""
-        self._weights.were_loaded()
-        self._origin = Origin.TRAINED
-        self.snapshot_weights()
-
-    def allow_same_weights(self) -> None:
-        """Says that the ranks have averaged their weights, so that equal weights are no sign of equal steps."""
-        self._same_steps.stop()
-
-    def snapshot_weights(self) -> None:
-        """Makes the present weights those to which this rank returns after a NaN."""
-        if not self._weights.have_changed() and self._weights.are_finite():
-            for vector in self._vectors:
-                vector.values[:] = 0  # a vector that is wider than the weights keeps what they lack by rounding
-                vector.read()
-
-    # ---- State -----------------------------------------------------------------------------------------------------
-
-    def drop_state(self) -> None:
-        """Drops the common model, its momentum and the residuals."""
-        for vector in self._vectors:
-            vector.tensor.reset()
-
-    def state_dict(self) -> dict[str, bytes]:
-        """The keys are always the same, as torch.distributed.checkpoint needs them."""
-        has_changed = self._weights.have_changed()
-        state = {each.tensor.name: NO_STATE if has_changed else each.save() for each in self._vectors}
-        # The origin stays, since the program may yet put its own weights back.
-        may_begin_anew = self._origin is Origin.TRAINED and self._notes is not None
-        is_loaded = self._origin is Origin.LOADED or (may_begin_anew and self._weights.were_loaded(forgets=False))
-        about = {"begins_anew": has_changed or is_loaded, "steps": self.steps, "rank": self._comm.rank}
-        return {**state, self._about_key(): json.dumps({**about, **self._weights.about()}).encode()}
-
-    def load_state_dict(self, state: Mapping[str, bytes], *, with_residuals: bool = True) -> None:
-        about = json.loads(state.get(self._about_key(), "{}"))
-        self._weights.resume(about)
-        if self._weights.have_changed():
-            self._register()
-        tensors = {vector.tensor.name: vector.tensor for vector in self._vectors}
-        saved = [name for name in state if is_state(state[name]) and name != self._about_key()]
-        begins_anew = about.get("begins_anew", BEGINS_ANEW in state)
-        if sorted(saved) != sorted(tensors) and (saved or not begins_anew):
-            refuse(f"the checkpoint has {', '.join(saved) or 'nothing'}, and the model has {', '.join(tensors)}")
-        self._load({tensors[name]: state[name] for name in sorted(saved)})
-        for name in saved:
-            # Several ranks may load the same state, whose residuals must count once.
-            saver = _saver_of(state[name]) if IS_COMMON in state else about.get("rank", self._comm.rank)
-            keeps_residuals = with_residuals and saver % self._comm.size == self._comm.rank
-            if not (keeps_residuals or self.is_in_fragments):  # fragments take no other rank's residuals
-                tensors[name]._drop_residual()
-        self.accept_weights()
-        self._origin = Origin.LOADED if begins_anew else Origin.RESUMED
-        self._step_offset = about.get("steps", self.steps_since_anew) - self.steps_since_anew
-        self._last_exchange_step = self.steps
-        self._same_steps.stop()
-
-    def _load(self, states: Mapping[Tensor, bytes]) -> None:
-        """Gossip begins anew if all ranks load the checkpoint of one rank."""
-        failure = None
-        try:
-            for tensor, state in states.items():
-                tensor.load(state)
-        except Error as error:
-            is_mismatch = error.status == Status.MISMATCH
-            failure = Error(error.status, f"{error}. {_SAME_LAYERS}") if is_mismatch else error
-        if self._notes is None and is_one_ranks_state(self._comm, states.values(), fits=failure is None):
-            self.drop_state()
-        elif failure is not None:
-            raise failure
-
-    def _about_key(self) -> str:
-        return f"{ABOUT} {self._weights.shard}".strip()
-
-    def _register(self) -> None:
-        expect_same_layout(self._comm, self._weights.layout())
-        for vector in self._vectors:
-            vector.tensor.close()
-        self._vectors = self._weights.register(self._comm)
-        for vector in self._vectors:
-            vector.tensor._mix_in_place()
-
-    # ---- Inside an exchange ----------------------------------------------------------------------------------------
-
-    def _inspect(self, flushes: bool, note: Note) -> tuple[bool, Note]:
-        """Returns whether the weights are finite, and `note` with what the other ranks must know of the weights."""
-        is_loaded = self.is_loaded
-        local_steps = 0 if is_loaded else max(self.steps + (not flushes) - self._last_exchange_step, 0)
-        has_frozen = self._weights.have_rested(local_steps, math.inf if self._notes is None else self._every)
-        has_changed = self._weights.have_changed()
-        is_finite = self._nonfinite.check()
-        return is_finite, note._replace(
-            flushes=flushes,
-            loaded=is_loaded,
-            changed=has_changed,
-            frozen=has_frozen,
-            nonfinite=self._nonfinite.needs_healing,
-            cut_short=self.period.is_cut_short,
-        )
-
-    def _read(self, flushes: bool, contributes: bool) -> None:
-        """A rank that does not contribute returns to the weights of its last exchange, so its pseudo-gradient is 0."""
-        for vector in self._vectors:
-            if not contributes:
-                vector.write()
-            # A process that follows the members gets their whole model.
-            read = vector.read if flushes or self._comm.rank < 0 else vector.read_due
-            if self._notes is None:
-                read_step(vector, read)
-            else:
-                read()
-
-    def _write(self, only_finite: bool = False) -> None:
-        for vector in self._vectors:
-            if not only_finite or (vector.is_finite() and not self._weights.have_changed()):
-                vector.write_due()
-
-    def _mix(self, mine: Note, ends_step: bool) -> Tally:
-        try:
-            tally = self._mix_beside_notes(mine, ends_step)
-        except Error as error:
-            if error.status == Status.NUMERIC:
-                self._write(only_finite=True)  # some fragments or types may have been exchanged
-            if error.status == Status.MISMATCH:
-                raise Error(error.status, f"{error}. {_AT_MULTIPLES if self.has_period else _SAME_CALLS}") from None
-            raise
-        heard = tally.notes
-        if heard.frozen and heard.frozen == heard.ranks:  # The frozen weights leave the vectors.
-            return tally._replace(notes=heard._replace(changed=heard.ranks))
-        return tally
+    def _steps_to_rest(self) -> float:
+        return self._every
 
     def _mix_beside_notes(self, mine: Note, ends_step: bool) -> Tally:
         notes, flushes = self._notes, bool(mine.flushes)
-        if notes is None:
-            self._mix_vectors(flushes, ends_step)
-            self._nonfinite.needs_healing = False
-            return Tally(mine._replace(nonfinite=0), None, ())
         if flushes and notes.are_under_way:
             notes.collect()  # ranks repeat what they have said in these
         # Under late= one call posts the notes and the next collects them, as it does the weights. But all
@@ -384,31 +61,15 @@ class OuterSteps:
                 raise Error(Status.MISMATCH, f"only {tally.notes.flushes} of {tally.notes.ranks} ranks flush")
             self._mix_vectors(flushes, ends_step)
             return tally
-        self._mix_vectors(flushes, ends_step)
-        return Tally(Note(ranks=0), None, ()) if only_posts else notes.collect()
-
-    def _mix_vectors(self, flushes: bool, ends_step: bool) -> None:
-        if flushes:
-            for vector in self._vectors:
-                vector.tensor.flush_next_mix()
-        requests = [vector.tensor.imix(vector.values) for vector in self._vectors]
         try:
-            if ends_step:
-                self._comm.step_end()
-            for request in requests:
-                request.wait()
+            self._mix_vectors(flushes, ends_step)
         except Error as error:
             if error.status == Status.NUMERIC:  # the training may go on
-                self._comm._end_requests()
-                self._read_again([vector for vector, each in zip(self._vectors, requests) if each._error is not None])
-                if self._notes is not None:
-                    self._notes.collect()
+                notes.collect()
             raise
+        return Tally(Note(ranks=0), None, ()) if only_posts else notes.collect()
 
-    def _read_again(self, failed: Sequence[Vector]) -> None:
-        """A mix in place has used these vectors up. Fragments are mixed apart, and some may have their results."""
-        if not (self.is_in_fragments or self._weights.have_changed()):
-            for vector in failed:
-                if not vector.is_finite():
-                    vector.values[:] = 0
-                vector.read()
+
+def outer_steps_for(comm: Comm, weights: Weights) -> LocalSteps:
+    """Collective. The local steps that suit the communicator's mixing=."""
+    return (OuterSteps if comm.config_value("mixing") == "mean" else GossipSteps)(comm, weights)

@@ -49,6 +49,12 @@ class Rule(enum.Enum):
         "Gossip takes the module without DistributedDataParallel and FSDP2. For gossip between islands give Outer a "
         "mixing=",
     )
+    PAIRWISE_WITH_ROUNDS = (
+        "torch.Gossip",
+        "mixing=pairwise",
+        "every=, period=, outer=",
+        "mixing=pairwise has no rounds, and exchanges whenever two neighbours are free: leave {key}= out",
+    )
     GROUP_IN_DDP = (
         "torch.Group",
         "members that die and join",

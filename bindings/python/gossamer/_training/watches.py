@@ -82,20 +82,27 @@ class SameStepsWatch:
         checksum = self._weights.checksum()
         return None if checksum == self._last_checksum else checksum
 
+    def remember_weights(self) -> None:
+        """After an exchange. A step that leaves these weights as they are is not compared."""
+        if self._comparisons_left:
+            self._last_checksum = self._weights.checksum()
+
     def judge(self, tally: Tally) -> None:
         if tally.are_alike is not None:
             self.stop()
-        if self._comparisons_left:
-            self._last_checksum = self._weights.checksum()
+        self.remember_weights()
         if tally.are_alike and tally.notes.ranks > 1 and not (tally.notes.loaded or tally.notes.nonfinite):
             self._weights.expect_no_averaging()
-            warn_for_job(
-                self._comm,
-                "gossamer: all ranks have made the same local steps, so outer steps gain nothing from the other ranks. "
-                "Give each rank data of its own, and do not average the gradients",
-                RuntimeWarning,
-                stacklevel=2,
-            )
+            self.warn()
+
+    def warn(self) -> None:
+        warn_for_job(
+            self._comm,
+            "gossamer: all ranks have made the same local steps, so outer steps gain nothing from the other ranks. "
+            "Give each rank data of its own, and do not average the gradients",
+            RuntimeWarning,
+            stacklevel=2,
+        )
 
 
 class PeriodWatch:

@@ -75,6 +75,12 @@ class Weights(abc.ABC):
     def clear_moments(self) -> None:
         """Removes NaN and Inf from the optimiser, if it is known."""
 
+    def keep_spare_buffers(self) -> None:  # noqa: B027
+        """Under gossip, before each exchange of finite weights."""
+
+    def restore_spare_buffers(self) -> None:  # noqa: B027
+        """Under gossip, after a NaN. Without this method the buffers stay spoilt until the next flush."""
+
     # ---- For frameworks whose programs freeze trained weights for a while --------------------------------------------
 
     def have_rested(self, steps: int, period: float) -> bool:

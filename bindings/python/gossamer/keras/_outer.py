@@ -14,7 +14,8 @@ from .._core.communicator import Comm
 from .._core.config import with_defaults, with_outer_defaults
 from .._core.groups import Group, or_alone
 from .._core.news import tell_of_own_checkpoint, warn_of_dropped_defaults
-from .._training.outer_steps import OuterSteps
+from .._training.local_steps import LocalSteps
+from .._training.outer_steps import outer_steps_for
 from .._training.rules import Rule, has_period
 from .._training.tensors import Tensors
 from .._training.weights import Weights
@@ -152,7 +153,7 @@ class _OuterState(Tensors):
 
     def __init__(self, comm: Comm) -> None:
         super().__init__(comm)
-        self.steps: Optional[OuterSteps] = None
+        self.steps: Optional[LocalSteps] = None
         self.waiting: list[Mapping[str, bytes]] = []
 
     def state_dict(self) -> dict[str, bytes]:
@@ -245,7 +246,7 @@ class Outer(keras.callbacks.Callback):
 
     def _begin(self) -> None:
         self._weights = _ModelWeights(self)
-        steps = self.state.steps = OuterSteps(self.state.comm, self._weights)
+        steps = self.state.steps = outer_steps_for(self.state.comm, self._weights)
         if not self.state.waiting:
             steps.start()
         while self.state.waiting:

@@ -1,0 +1,148 @@
+"""Rounds of gossip for a model under any framework: the core of `torch.Gossip`, and of an `Outer` with neighbours."""
+
+from __future__ import annotations
+
+import math
+import warnings
+from collections.abc import Mapping
+from typing import Callable, Optional
+
+from .._checks.replicas import gather_json
+from .._core.communicator import Comm, Tensor
+from .._core.errors import Error, Status
+from .local_steps import LocalSteps, Origin
+from .neighbours import is_one_ranks_state, is_survived, read_step
+from .notes import Note, Tally
+from .weights import Vector, Weights
+
+
+class GossipSteps(LocalSteps):
+    """A step waits only for the neighbours, and may outlive other ranks. So the ranks hear each other's notes only in a
+    flush, or when all of them begin anew in the same step. Until then a rank heals itself, and warns of what it cannot
+    honour."""
+
+    _SAME_CALLS = (
+        "All ranks must take equally many steps, and load checkpoints of one step. They must call flush() and reset(), "
+        "and change layers, in the same step"
+    )
+    _BEGINS_ANEW_AFTER_LOADS = False
+
+    def __init__(self, comm: Comm, weights: Weights) -> None:
+        self._first_checksum: Optional[int] = None  # after this rank's first own step, until the ranks compare it
+        super().__init__(comm, weights)
+
+    def flush(self) -> None:
+        super().notice_loads()
+        failure = self._flush_with_neighbours()
+        if self._meet_all_ranks():
+            self.begin_anew()
+            failure = self._flush_with_neighbours()
+        self._take_mean()
+        try:
+            self._weights.finish_flush(self._comm)
+        except Error as error:
+            if not is_survived(error, self._comm):
+                raise
+            self._weights.finish_flush_among_survivors()
+        if failure is not None:
+            raise failure
+        self.expect_recovery()
+
+    def notice_loads(self) -> None:
+        was_reset = self._origin is Origin.LOADED
+        super().notice_loads()
+        if not was_reset:
+            self._blend_loaded_weights()
+
+    def _blend_loaded_weights(self) -> None:
+        """Takes loaded weights for trained weights, since no note can tell the other ranks."""
+        if self._origin is Origin.LOADED:
+            self._origin = Origin.TRAINED
+            warnings.warn(f"gossamer: rank {self._comm.rank} {self._about_loads()}", RuntimeWarning, stacklevel=2)
+
+    def _about_loads(self) -> str:
+        return (
+            "has loaded weights, which gossip may blend with older weights. After loading, call flush() on all ranks. "
+            "If all ranks load, you may call reset() on all ranks instead"
+        )
+
+    def _make_due_exchange(self) -> None:
+        if self.exchange(flushes=False).begins_anew:
+            self._expect_neighbours_to_begin_anew()
+            self._meet_all_ranks()
+            self.begin_anew()
+            self.exchange(flushes=True)
+        self.expect_recovery()
+
+    def _expect_neighbours_to_begin_anew(self) -> None:
+        """Makes the first round of a new count. A neighbour that trains on gets MISMATCH at once, whereas a call of all
+        ranks would wait for that neighbour until the timeout."""
+        self._step_offset = self.end_of_period(self.steps)
+        self.drop_state()
+        self._mix(Note(flushes=True), ends_step=False)
+
+    def _flush_with_neighbours(self) -> Optional[Error]:
+        """Returns NUMERIC, since only some ranks get that status from a round, and the other ranks go on."""
+        try:
+            self.exchange(flushes=True)
+        except Error as error:
+            if error.status != Status.NUMERIC:
+                raise
+            return error
+        return None
+
+    def _meet_all_ranks(self) -> bool:
+        """Collective. Gives ranks the weights that they lack. Returns whether all ranks must begin anew."""
+        has_changed, checksum, self._first_checksum = self._weights.have_changed(), self._first_checksum, None
+        mine = Note(loaded=self._origin is Origin.LOADED, changed=has_changed, nonfinite=self._nonfinite.needs_healing)
+        try:
+            notes, checksums = zip(*gather_json(self._comm, [mine, checksum]))
+            heard = Note(*map(sum, zip(*notes)))
+            self.share_after(heard)
+        except Error as error:
+            if has_changed or not is_survived(error, self._comm):
+                raise
+            self._blend_loaded_weights()
+            return False
+        if checksum is not None and set(checksums) == {checksum} and not heard.nonfinite:
+            self._same_steps.warn()
+        return heard.begins_anew
+
+    def _take_mean(self) -> None:
+        for vector in self._vectors:
+            vector.tensor.mix_mean(vector.values)
+            vector.write()
+
+    def _load(self, states: Mapping[Tensor, bytes]) -> None:
+        """Gossip begins anew if all ranks load the checkpoint of one rank."""
+        failure = None
+        try:
+            super()._load(states)
+        except Error as error:
+            failure = error
+        if is_one_ranks_state(self._comm, states.values(), fits=failure is None):
+            self.drop_state()
+        elif failure is not None:
+            raise failure
+
+    def _inspect(self, flushes: bool, note: Note) -> tuple[bool, Note]:
+        is_finite, mine = super()._inspect(flushes, note)
+        if is_finite:
+            self._weights.keep_spare_buffers()
+        else:
+            self._weights.restore_spare_buffers()
+        if self._first_checksum is None and not (flushes or mine.begins_anew):
+            self._first_checksum = self._same_steps.checksum()
+        if self._first_checksum is not None:
+            self._same_steps.stop()
+        return is_finite, mine
+
+    def _steps_to_rest(self) -> float:
+        return math.inf
+
+    def _read_vector(self, vector: Vector, read: Callable[[], None]) -> None:
+        read_step(vector, read)
+
+    def _mix_beside_notes(self, mine: Note, ends_step: bool) -> Tally:
+        self._mix_vectors(bool(mine.flushes), ends_step)
+        return Tally(mine, None, ())

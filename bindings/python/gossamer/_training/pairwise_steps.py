@@ -1,0 +1,74 @@
+"""Gossip that waits for nobody: the core of `torch.Gossip` under mixing=pairwise."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from .._core.communicator import Comm
+from .._core.errors import refuse
+from .gossip_steps import GossipSteps
+from .weights import Weights
+
+
+class PairwiseSteps(GossipSteps):
+    """A step adds the exchanges that have ended, and offers the new model. The library makes the exchanges meanwhile.
+    Each rank counts its own steps."""
+
+    def __init__(self, comm: Comm, weights: Weights) -> None:
+        self._made = 0  # steps since the ranks have begun anew
+        super().__init__(comm, weights)
+
+    def start(self, root: int = 0) -> None:
+        self._weights.share(self._comm, root, trained=True)
+        self.begin_anew()
+        self._same_steps.remember_weights()
+        self._weights.keep_spare_buffers()
+        self._pull()
+
+    @property
+    def steps_since_anew(self) -> int:
+        return self._made
+
+    def step(self) -> None:
+        self._blend_loaded_weights()  # of `reset`
+        super().step()
+
+    def drop_state(self) -> None:
+        super().drop_state()
+        self._made = 0
+
+    def load_state_dict(self, state: Mapping[str, bytes], *, with_residuals: bool = True) -> None:
+        self._end_exchanges()  # They would bring former weights into the loaded weights.
+        super().load_state_dict(state, with_residuals=with_residuals)
+
+    def _about_loads(self) -> str:
+        return "has loaded weights, which gossip may blend with older weights. After loading, call flush() on all ranks"
+
+    def _expect_neighbours_to_begin_anew(self) -> None:
+        refuse("layers were frozen, unfrozen, replaced or cast: under mixing=pairwise call flush() on all ranks next")
+
+    def _take_mean(self) -> None:
+        """The exchange of a flush has taken it. But after a death a rank may have kept loaded weights."""
+        if self._comm.config_value("on_failure") == "continue":
+            super()._take_mean()
+            self._pull()
+
+    def _mix_vectors(self, flushes: bool, ends_step: bool) -> None:
+        if flushes:
+            self._end_exchanges()
+            self._pull()  # From now on this rank replies again.
+            return
+        self._made += 1
+        if not self._weights.have_changed():
+            self._pull()
+            for vector in self._vectors:
+                vector.tensor.push(vector.values)
+
+    def _end_exchanges(self) -> None:
+        """Collective. Leaves the mean in the vectors."""
+        for vector in self._vectors:
+            vector.tensor.mix_mean(vector.values)
+
+    def _pull(self) -> None:
+        for vector in self._vectors:
+            vector.tensor.pull(vector.values)

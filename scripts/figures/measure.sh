@@ -33,8 +33,7 @@
 #   pool         trainings with and without a pool
 #   ratios       the bytes and errors of all codecs
 #   gossip       a classifier that trains by gossip
-#   race         the time to an error under DDP, outer steps and gossip, over a long round trip
-#   scattered    the same with steps whose times scatter
+#   race         the time to an error under the hook, outer steps and gossip, in three settings
 #   picture      the error of a training over its seconds, on three networks
 #   gpu          the memory of the classes on a simulated GPU
 #   unequal      outer steps with ranks of unequal speed
@@ -47,7 +46,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 usual=(machine rates local loopback backend alloc hosts calls priorities small deal own ddp far threads memory footprint
   exchange late straggler scale)
-long=(topologies gradients outer real ranks periods pool ratios gossip race scattered picture gpu unequal churn
+long=(topologies gradients outer real ranks periods pool ratios gossip race picture gpu unequal churn
   simulator homes)
 case ${1:-} in --help|-h) usage; exit ;; esac
 [ $# -gt 0 ] || set -- "${usual[@]}"
@@ -102,7 +101,7 @@ for part in "$@"; do
       intel=$(intel_mpi)
       write "$part" env INTEL_MPI="$intel" /usr/bin/python3 -B "$figures/timing_tables.py" "$part"
       ;;
-    backend|ddp|unequal|race|scattered) write "$part" torch_python "$figures/timing_tables.py" "$part" ;;
+    backend|ddp|unequal|race) write "$part" torch_python "$figures/timing_tables.py" "$part" ;;
     churn) build release members_worker; write churn /usr/bin/python3 -B "$figures/timing_tables.py" churn ;;
     exchange) write exchange "$figures/outer_exchange.sh" ;;
     scale) "$figures/scale_tables.sh" codecs ;;

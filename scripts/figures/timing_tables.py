@@ -25,7 +25,8 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 GOSSAMER = ROOT / "build/release/tools/gossamer"
-NETLAB = ROOT / "scripts/labs/netlab.sh", "-l", "figures", "-s", "10.77.42"
+LAB, SUBNET = "figures", "10.77.42"
+NETLAB = ROOT / "scripts/labs/netlab.sh", "-l", LAB, "-s", SUBNET
 PROGRAMS = ROOT / "scripts/labs/netlab"
 
 MILD_CODECS = "identity", "bf16", "int8"
@@ -114,7 +115,8 @@ def fastest_mpi(hosts: int, size: int) -> tuple[float, str]:
 def rates() -> Rows:
     transport = f"--transport-speed {transport_speed():.2f}"
     codecs = *MILD_CODECS, "int4"
-    yield ["links", f"ms, with `{transport}`", "the fastest MPI", *(f"`{each}`" for each in codecs), "speed-up by `int8`"]
+    titles = (f"`{each}`" for each in codecs)
+    yield ["links", f"ms, with `{transport}`", "the fastest MPI", *titles, "speed-up by `int8`"]
     for gigabits in 2, 5, 10, 25:
         with emulated(2, f"{gigabits}gbit") as (plain, _):
             results = in_turn([f"{RESNET} -n 5 -w 1 -c {codec}" for codec in codecs], plain)
@@ -354,63 +356,12 @@ def late() -> Rows:
     yield [f"`{advice}`", f"{seconds:.1f}", f"{600 * 0.05:.1f}"]
 
 
-def seconds_to(error: float, curve: dict[str, Any]) -> str:
-    """When a curve first reaches the error, by a straight line between its points."""
-    points = list(zip(curve["seconds"], curve["errors"]))
-    for (begin, before), (end, after) in zip(points, points[1:]):
-        if after <= error < before:
-            return f"{begin + (end - begin) * (before - error) / (before - after):.1f}"
-    return "not reached"
-
-
-def draw_race(races: dict[str, list[dict[str, Any]]]) -> None:
-    script = f"""
-        set terminal svg size 960,440 font "sans-serif,15" background "white"
-        set multiplot layout 1,{len(races)} margins 0.075,0.975,0.3,0.9 spacing 0.07
-        set border 3 linecolor "#666666"; set tics nomirror; set logscale y; set ytics (5, 7, 10, 15, 20, 30, 50, 70)
-        set xrange [0:40]; set xlabel "seconds"; set ylabel "error of the mean model (%)"
-        set key at screen 0.5, 0.01 center bottom Left reverse samplen 2 maxrows 2
-    """
-    styles = ['"#666666"', '"#2ca02c"', '"#1f77b4"', '"#1f77b4" dashtype 2', '"#d62728"', '"#d62728" dashtype 2']
-    for title, curves in races.items():
-        plots = [
-            f'"-" with lines linewidth 2 linecolor {style} title "{curve["rival"]}"'
-            for curve, style in zip(curves, styles)
-        ]
-        script += f'set title "{title}" font ",17"\nplot {", ".join(plots)}\n'
-        for curve in curves:
-            script += "".join(f"{x:.2f} {y:.2f}\n" for x, y in zip(curve["seconds"], curve["errors"])) + "e\n"
-        script += "set key off; unset ylabel\n"
-    with (ROOT / "docs/img/gossip_race.svg").open("w") as picture:
-        subprocess.run(["gnuplot"], input=script + "unset multiplot\n", text=True, stdout=picture, check=True)
-
-
-def race_table(title: str, curves: list[dict[str, Any]]) -> Rows:
-    """Adds the curves to the record, and draws all curves of the record."""
-    error, record = 20, ROOT / "scripts/figures/gossip_race.json"
-    races = {**json.loads(record.read_text()), title: curves}
-    record.write_text(json.dumps(races) + "\n")
-    draw_race(races)
-    yield ["", f"s to an error of {error} %", "ms for a step", "step over its computing", "last error (%)"]
-    for each in curves:
-        slowdown = "" if each["rival"] in ("DDP", "int8 hook") else f"{each['slowdown']:.2f}"  # These wait in backward.
-        step = ms(each["seconds"][-1] / each["steps"])
-        yield [each["rival"], seconds_to(error, each), step, slowdown, f"{each['errors'][-1]:.1f}"]
-
-
-def run_race(links: str, scatter: float) -> list[dict[str, Any]]:
-    program = "env", f"PYTHONPATH={ROOT}/bindings/python:{ROOT}/examples", sys.executable, "-B"
-    with emulated(8, links) as (plain, _):
-        lines = output(*plain, *program, PROGRAMS / "gossip_race.py", 0.04, scatter)
-    return [json.loads(line) for line in matches(r"\{.*\}", lines)]
-
-
 def race() -> Rows:
-    return race_table("a round trip of 20 ms", run_race("1gbit --rtt 20ms", 0))
+    sys.path += [str(each) for each in (PROGRAMS, ROOT / "examples", ROOT / "tests/support")]
+    import gossip_race  # It needs PyTorch, which most tables do not.
 
-
-def scattered() -> Rows:
-    return race_table("steps whose times scatter", run_race("1gbit", 0.5))
+    os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(1))  # as chrt -r 1
+    return gossip_race.table(lambda links: emulated(gossip_race.RANKS, links), LAB, f"{SUBNET}.1")
 
 
 def straggler() -> Rows:
@@ -464,7 +415,7 @@ def print_table(rows: Rows) -> None:
 
 def main() -> None:
     makers = rates, backend, alloc, hosts, calls, priorities, small, ddp, far, threads, growth, memory, late, straggler
-    further = deal, own, footprint, gpu, unequal, race, scattered, churn, simulator
+    further = deal, own, footprint, gpu, unequal, race, churn, simulator
     tables = {each.__name__: each for each in (*makers, *further, simulated_topologies, simulated_codecs)}
     if len(sys.argv) != 2 or sys.argv[1] not in tables:
         sys.exit(f"Name one table: {', '.join(tables)}")

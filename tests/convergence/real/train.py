@@ -21,7 +21,8 @@ def train(task: Task, kind: str, config: str, seed: int) -> nn.Module:
     torch.manual_seed(seed)
     network = model = task.model().train()
     trained = [each for each in network.parameters() if each.requires_grad]
-    optimizer = torch.optim.AdamW(trained, task.rate, fused=not any(each.is_complex() for each in trained))
+    rate = task.rate * dist.get_world_size() ** 0.25 if kind == "Gossip" else task.rate
+    optimizer = torch.optim.AdamW(trained, rate, fused=not any(each.is_complex() for each in trained))
     warm_up = task.steps // 10
     schedule = torch.optim.lr_scheduler.LambdaLR(
         optimizer, lambda step: min((step + 1) / warm_up, (task.steps - step) / (task.steps - warm_up))

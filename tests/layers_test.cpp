@@ -137,7 +137,7 @@ std::string wrong_include(const std::string& path, const std::string& line) {
 // program's locale. Empty if there is none.
 std::string own_number(const std::string& source) {
   static const std::regex kConversion(
-      R"re(\b(strto(d|f|ld|l|ul|ll|ull)|sto(d|f|ld|i|l|ul|ll|ull)|ato(f|i|l|ll)|\w*scanf|(from|to)_chars|setprecision)\b)re"
+      R"re(\b(strto(d|f|ld|l|ul|ll|ull)|sto(d|f|ld|i|l|ul|ll|ull)|ato(f|i|l|ll)|v?[sf]?w?scanf|(from|to)_chars|setprecision)\b)re"
       R"re(|%[-+#0-9.*]*L?[aefg]\b)re"
       R"re(|stringstream \w+;(?!\s*\w+\.imbue\(std::locale::classic\(\)\)))re",
       std::regex::icase);

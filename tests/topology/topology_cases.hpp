@@ -42,6 +42,8 @@ inline std::vector<std::string> specs_for(std::size_t size) {
     } else if (entry.name == "ring" || entry.name == "auto") {
       specs.emplace_back(entry.name);
       specs.emplace_back(entry.name == "ring" ? "ring:order=measured" : "auto:bytes=64");
+    } else if (entry.name == "hypercube") {
+      specs.emplace_back(entry.name);  // Chords are edges on which no all-reduce goes, and have a test of their own.
     } else {
       REQUIRE_MESSAGE(entry.form == entry.name, "say here how ", std::string(entry.form), " is sized for n ranks");
       specs.emplace_back(entry.name);

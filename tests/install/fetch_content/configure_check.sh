@@ -6,7 +6,8 @@ here=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-env -u CMAKE_BUILD_TYPE cmake -G Ninja -S "$here" -B "$work/build" -DGOSSAMER_SOURCE_DIR="$1" -DWITHOUT_FORTRAN=ON
+env -u CMAKE_BUILD_TYPE cmake -G Ninja -S "$here" -B "$work/build" -DGOSSAMER_SOURCE_DIR="$1" -DWITHOUT_FORTRAN=ON \
+  -DCMAKE_SKIP_RPATH=ON
 grep -q "file(INSTALL.*libgossamer[.]so" "$work/build-gossamer/cmake_install.cmake"
 
 # Empty files stand in for the libraries, which take minutes to build.

@@ -275,6 +275,9 @@ GOSS_API goss_status goss_ibroadcast(goss_tensor* tensor, void* data, int root, 
  * number of `bytes`, which may be 0. `sizes` gets these numbers, one for each rank, unless `sizes` is NULL. To learn
  * only the sizes, pass NULL as `all` on all ranks. `mine` may point into `all`.
  *
+ * A rank that alone needs the sizes first passes NULL as `all` and SIZE_MAX as `capacity`, and then calls again with
+ * its memory. The other ranks answer both calls in one.
+ *
  * The rule for the order of calls and the errors are those of goss_comm_broadcast. A `capacity` that is too small is
  * ARGUMENT. */
 GOSS_API goss_status goss_comm_allgather(goss_comm* comm, const void* mine, size_t bytes, void* all, size_t capacity,
@@ -324,7 +327,8 @@ GOSS_API goss_status goss_mix_flush(goss_tensor* tensor);
  * counts each rank by its push-sum weight. The call counts no step.
  *
  * - If `mean` is `model`, a training may go on from the mean. Call it so at the end of gossip, and before one rank
- * saves the model. Under mixing=mean that call is a flush.
+ *   saves the model. Under mixing=mean that call is a flush. Under mixing=pairwise it includes the exchanges that are
+ *   under way.
  * - If `mean` is another array, the training is not changed. Call it so to evaluate the mean model.
  *
  * Under on_failure=continue the mean is that of the ranks that live and can reach each other. If a rank dies during the
@@ -406,8 +410,8 @@ GOSS_API goss_status goss_comm_failed(const goss_comm* comm, int* ranks, int cap
  * of this rank's model and of its weight, so this rank's weight shrinks. If a neighbour has not yet taken its last
  * share, this rank keeps the new share.
  *
- * Under mixing=pairwise (AD-PSGD), which needs a graph whose edges go both ways, goss_push publishes `data` and asks
- * one random neighbour to average with this rank. While an earlier question is still unanswered, goss_push asks nobody.
+ * Under mixing=pairwise (AD-PSGD), which needs a graph whose edges go both ways, goss_push publishes `data` and invites
+ * one random neighbour to average with this rank. While an earlier exchange is under way, goss_push invites nobody.
  * The weight stays 1.
  *
  * Errors: NUMERIC (`data` has NaN or Inf; on this rank only), UNSUPPORTED (the tensor has a lossy codec). */
@@ -421,7 +425,7 @@ GOSS_API goss_status goss_push(goss_tensor* tensor, void* data);
  * pushes behind this rank.
  *
  * A rank can receive only after its first push or pull. From then on it holds a copy of the tensor for each
- * in-neighbour and each out-neighbour.
+ * in-neighbour and each out-neighbour, or four copies under mixing=pairwise.
  *
  * Errors: TIMEOUT (under staleness=), UNSUPPORTED (the tensor has a lossy codec). */
 GOSS_API goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);
@@ -433,8 +437,14 @@ GOSS_API goss_status goss_tensor_weight(const goss_tensor* tensor, double* weigh
 
 /* ---- Pools of samples (docs/pool.md) ---- */
 /* A pool holds rows of bytes, such as training samples. A rank adds rows and draws rows by itself. A deal moves the
- * added rows to random ranks. Rows may be in any memory, and seed= decides all chances. Only one thread at a time may
- * use a pool. */
+ * added rows to random ranks. Rows may be in any memory, and seed= decides all chances.
+ *
+ * Any threads may call these functions at the same time, but none beside goss_pool_destroy. The rows of one add or draw
+ * stay together. Deals, saves and loads wait for each other, but a deal that waits for other ranks holds up no add and
+ * no draw. The batches then depend on the order in which the threads come.
+ *
+ * A rank with the capacity 0 is a giver, and the other ranks are trainers. By default all ranks deal in lock-step. In a
+ * stream each rank deals when it likes, and only the givers add rows. */
 
 /* Which rows a full pool keeps. */
 typedef enum goss_keep {
@@ -454,12 +464,37 @@ typedef enum goss_keep {
 GOSS_API goss_status goss_pool_create(goss_comm* comm, size_t row_bytes, size_t capacity, goss_keep keep,
                                       goss_pool** pool);
 
-/* Ends a pool, after its deals have ended. goss_comm_destroy ends the pools that are left. Local. */
+/* What a giver's deal does if the queue is full. */
+typedef enum goss_when_full { GOSS_FULL_WAIT = 0, GOSS_FULL_DROP = 1 /* the oldest rows */ } goss_when_full;
+
+/* Further settings of a pool. Set struct_size to sizeof(goss_pool_options). In all other fields 0 is the default. */
+typedef struct goss_pool_options {
+  size_t struct_size;
+  goss_keep keep;
+  const char* row_type; /* any words for the layout of a row, which must be the same on all ranks that give some */
+  int stream;           /* 1 on all ranks makes the pool a stream. The next fields are only for streams */
+  goss_when_full when_full;
+  size_t queue_rows;  /* a giver's queue holds so many dealt rows; by default 1 GiB, with a warning from 64 MiB on */
+  size_t min_rows;    /* a trainer's deal waits until the trainer keeps so many rows */
+  size_t model_bytes; /* the model's size on the first trainer, and on each giver that fetches the model */
+} goss_pool_options;
+
+/* Like goss_pool_create, with options, which are only read during the call. Other ranks may call goss_pool_create.
+ * Givers ignore min_rows, and trainers ignore when_full and queue_rows.
+ *
+ * Further errors, on all ranks: ARGUMENT (an option is outside its range or needs a stream, min_rows exceeds the
+ * capacity, or a stream has no giver), MISMATCH (row_type, stream or model_bytes differ). */
+GOSS_API goss_status goss_pool_create_with(goss_comm* comm, size_t row_bytes, size_t capacity,
+                                           const goss_pool_options* options, goss_pool** pool);
+
+/* Ends a pool, after its deals have ended. goss_comm_destroy ends the pools that are left. Local, but a stream first
+ * finishes as by goss_pool_finish. */
 GOSS_API void goss_pool_destroy(goss_pool* pool);
 
 /* Copies `count` rows, which wait for the next deal. No rank can draw the rows before. Local; never blocks.
  *
- * Errors: ARGUMENT (more than 1 GiB of rows would wait), MEMORY. No row is added then. */
+ * Errors: ARGUMENT (more than 1 GiB of rows would wait; in a stream this rank is a trainer, or has finished), MEMORY.
+ * No row is added then. */
 GOSS_API goss_status goss_pool_add(goss_pool* pool, const void* rows, size_t count);
 
 /* Send each row that was added since the last deal to one rank, by chances that follow the ranks' capacities.
@@ -470,11 +505,56 @@ GOSS_API goss_status goss_pool_add(goss_pool* pool, const void* rows, size_t cou
  * rank's deals, and a later call returns their error. Such a rank waits only while more than 1 GiB of its deals are
  * queued, or if there is no progress thread.
  *
- * Errors: ARGUMENT (the last request has not ended), and those that end the communicator. */
+ * In a stream goss_pool_deal is local. A giver moves its added rows into its queue, and blocks only for room under
+ * GOSS_FULL_WAIT. A trainer takes the rows that have arrived, and blocks only while it keeps fewer than min_rows and a
+ * giver has not finished. About as many rows as its capacity can arrive between two of a trainer's deals.
+ *
+ * Errors: ARGUMENT (the last request has not ended; goss_pool_ideal on a stream), and those that end the
+ * communicator. */
 GOSS_API goss_status goss_pool_deal(goss_pool* pool);
 GOSS_API goss_status goss_pool_ideal(goss_pool* pool, goss_request** request);
 
-/* Returns the number of rows that this rank keeps, or 0 for NULL. Local; never blocks. */
+/* Says that this rank's part in a stream is over. A giver first deals its last rows. When all ranks of one side have
+ * finished, goss_pool_query tells the other side: so the trainers stop a solver by finishing. Afterwards the rank may
+ * still draw, save and fetch. Call it before MPI_Finalize. A second call does nothing.
+ *
+ * A giver blocks until its rows have been passed on, and need not stay until the trainers finish. A trainer blocks, and
+ * takes rows, until all givers have finished. Among more than 19 ranks a giver may also wait for other givers.
+ *
+ * Errors: ARGUMENT (the pool is no stream), and those that end the communicator. */
+GOSS_API goss_status goss_pool_finish(goss_pool* pool);
+
+/* The state of a pool on one rank. */
+typedef struct goss_pool_info {
+  size_t struct_size; /* set it to sizeof(goss_pool_info) before the call */
+  /* 1 if this rank has finished, or all ranks of the other side. A trainer's deals have then taken the last row, and a
+   * giver can fetch the last model. Ranks learn of the end at different times. */
+  int has_ended;
+  uint64_t dropped_rows; /* this giver has dropped so many rows from its queue */
+  uint64_t waits;        /* so many deals of this giver have waited for room */
+  uint64_t model;        /* the number of the model that this rank has last published or fetched, from 1; 0: none */
+} goss_pool_info;
+
+/* Fills *info. Local; never blocks. Errors: ARGUMENT, and in a stream those that end the communicator. */
+GOSS_API goss_status goss_pool_query(goss_pool* pool, goss_pool_info* info);
+
+/* Copies a model of `bytes` bytes from any memory, and sends it to the givers of a stream that have model_bytes. If the
+ * network is slower than these calls, the givers miss some models, but never the newest. Only the trainer with the
+ * lowest rank may call it. Local; never blocks.
+ *
+ * Errors: ARGUMENT (another rank, `bytes` is not model_bytes, or this rank has finished), MEMORY, and those that end
+ * the communicator. */
+GOSS_API goss_status goss_pool_publish(goss_pool* pool, const void* model, size_t bytes);
+
+/* If a model has arrived since the last call, copies the newest to `model` and sets *is_new to 1. Otherwise leaves
+ * `model` alone, and sets *is_new to 0. `is_new` may be NULL. Givers get a model at different times: to adopt it in the
+ * same step, fetch it on one rank and broadcast it (docs/pool.md). Local; never blocks.
+ *
+ * Errors: ARGUMENT (this rank is a trainer, or `bytes` is not model_bytes), and those that end the communicator. */
+GOSS_API goss_status goss_pool_fetch(goss_pool* pool, void* model, size_t bytes, int* is_new);
+
+/* Returns the number of rows that this rank keeps, or 0 for NULL. Local; never blocks. A forked child gets 0
+ * and a warning. */
 GOSS_API size_t goss_pool_count(goss_pool* pool);
 
 /* Copies `count` of this rank's rows to `rows`. Each row is chosen anew among all kept rows, so a row may come twice.
@@ -484,8 +564,9 @@ GOSS_API size_t goss_pool_count(goss_pool* pool);
 GOSS_API goss_status goss_pool_draw(goss_pool* pool, void* rows, size_t count);
 
 /* Writes this rank's state into `buffer`, and its size to *bytes. The state has the kept rows, and the rows that wait
- * for a deal. To learn only the size, pass NULL as `buffer`. All ranks must save after the same deal. Local, but a rank
- * with the capacity 0 first waits for its deals.
+ * for a deal. To learn only the size, pass NULL as `buffer`. All ranks must save after the same deal. Local, and waits
+ * for no other rank: the rows that a rank with the capacity 0 has dealt belong to the states of their receivers. In a
+ * stream each rank saves when it likes, and the state then has only the kept rows.
  *
  * Errors: ARGUMENT (`capacity` is too small, or a request has not ended). */
 GOSS_API goss_status goss_pool_save(goss_pool* pool, void* buffer, size_t capacity, size_t* bytes);
@@ -647,7 +728,8 @@ GOSS_API goss_status goss_tensor_stats(const goss_tensor* tensor, goss_stats* st
  * residual_norm is the square root of the sum of the squared norms. */
 GOSS_API goss_status goss_comm_stats(const goss_comm* comm, goss_stats* stats);
 
-typedef enum goss_format { GOSS_TEXT = 0, GOSS_JSON = 1 } goss_format;
+/* GOSS_JSON_AND_TEXT writes the JSON with its NUL, and then the text. It needs up to twice GOSS_REPORT_BYTES. */
+typedef enum goss_format { GOSS_TEXT = 0, GOSS_JSON = 1, GOSS_JSON_AND_TEXT = 2 } goss_format;
 #define GOSS_REPORT_BYTES 4096
 
 /* Writes what the exchange has cost so far into `text`, with a final NUL: the time that ranks have waited, the bytes

@@ -103,7 +103,10 @@ def tuned_mpis(hosts: int) -> Iterator[tuple[str, Launcher]]:
     if intel := os.environ.get("INTEL_MPI"):  # It has MPICH's binary interface.
         library = f"LD_LIBRARY_PATH={intel}/lib", f"LD_PRELOAD={intel}/lib/libmpi.so.12", f"I_MPI_ROOT={intel}"
         tcp = f"FI_PROVIDER_PATH={intel}/lib", "FI_PROVIDER=tcp", "FI_TCP_IFACE=eth0", "I_MPI_FABRICS=ofi"
-        yield "Intel MPI", (*NETLAB, "mpirun", hosts, "--", "env", *library, *tcp, "I_MPI_COLL_INTRANODE=pt2pt")
+        with tempfile.NamedTemporaryFile("w") as names:  # Ranks with the same host's name would need shared memory.
+            print(*(f"127.0.0.{1 + host}" for host in range(hosts)), sep="\n", file=names, flush=True)
+            launcher = "env", "HYDRA_LAUNCHER=fork", f"HYDRA_HOST_FILE={names.name}", *NETLAB, "mpirun", hosts, "--"
+            yield "Intel MPI", (*launcher, "env", *library, *tcp, "I_MPI_COLL_INTRANODE=pt2pt")
 
 
 def fastest_mpi(hosts: int, size: int) -> tuple[float, str]:

@@ -27,21 +27,25 @@ struct Parcel {
   Flight flight;
 };
 
+struct TreeEdges {
+  std::span<const int> to;
+  std::span<const int> from;
+  std::size_t spare_bytes = 0;  ///< A rank that is in another call may send so many bytes more.
+};
+
 /// Sends `message` to the ranks `to`, and receives as many bytes from each of the ranks `from`. Afterwards `take` gets
-/// the messages that have come, in the order of `from`. Failed ranks are left out. A rank that is in another call may
-/// send up to `spare_bytes` more.
+/// the messages that have come, in the order of `from`. Failed ranks are left out.
 template <typename Take>
-Task hand_over(Call& call, Bytes message, std::span<const int> to, std::span<const int> from, Take take,
-               std::size_t spare_bytes = 0) {
+Task hand_over(Call& call, Bytes message, TreeEdges peers, Take take) {
   Engine& engine = call.engine;
   std::deque<Parcel> receives;
   std::deque<Parcel> sends;
-  for (const int rank : from) {
+  for (const int rank : peers.from) {
     if (engine.failed(rank)) continue;
-    Parcel& parcel = receives.emplace_back(engine, rank, message.size() + spare_bytes);
+    Parcel& parcel = receives.emplace_back(engine, rank, message.size() + peers.spare_bytes);
     parcel.flight.receive(rank, call.tag.from_rank(Phase::mix, rank), parcel.buffer.bytes());
   }
-  for (const int rank : to) {
+  for (const int rank : peers.to) {
     if (engine.failed(rank)) continue;
     Parcel& parcel = sends.emplace_back(engine, rank, message.size());
     std::ranges::copy(message, parcel.buffer.bytes().begin());
@@ -77,8 +81,8 @@ Task sum_among_survivors(Call& call, std::vector<int> neighbours, int longest_pa
         own = {theirs.root, theirs.depth + 1, rank};
       }
     };
-    co_await hand_over(call, std::as_bytes(std::span(&own, 1)), neighbours, neighbours, take_place,
-                       round == 0 ? round_bytes : 0);
+    const TreeEdges around{neighbours, neighbours, round == 0 ? round_bytes : 0};
+    co_await hand_over(call, std::as_bytes(std::span(&own, 1)), around, take_place);
   }
   const std::span<const int> parent(&own.parent, own.parent < 0 ? 0 : 1);
   const MutableBytes sums = std::as_writable_bytes(values);
@@ -88,9 +92,12 @@ Task sum_among_survivors(Call& call, std::vector<int> neighbours, int longest_pa
   };
   const auto replace = [&](int, Bytes message) { std::ranges::copy(message, sums.begin()); };
   call.at("sum", 0, 1);
-  co_await hand_over(call, sums, {}, children, add);
-  co_await hand_over(call, sums, parent, parent, replace);
-  co_await hand_over(call, sums, children, {}, replace);
+  const TreeEdges up{{}, children};
+  const TreeEdges above{parent, parent};
+  const TreeEdges down{children, {}};
+  co_await hand_over(call, sums, up, add);
+  co_await hand_over(call, sums, above, replace);
+  co_await hand_over(call, sums, down, replace);
 }
 
 }  // namespace gossamer

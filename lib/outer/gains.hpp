@@ -68,8 +68,8 @@ class Gains {
   /// `steps` steps between two exchanges.
   [[nodiscard]] float kept_share(const OuterRule& rule, std::size_t fragment, std::size_t array,
                                  double steps) const noexcept;
-  /// Returns `rule`, with less momentum if this is an early exchange whose moves are far shorter than the earlier moves.
-  /// Must be called before brake_if_diverging(), which adds these moves to the history.
+  /// Returns `rule`, with less momentum if this is an early exchange whose moves are far shorter than the earlier
+  /// moves. Must be called before brake_if_diverging(), which adds these moves to the history.
   [[nodiscard]] OuterRule damped(const OuterRule& rule, std::size_t fragment, const OwnMoves& own) const noexcept;
 
   /// Begins a fragment's step. Returns true if the training diverges: this step and all later steps are then smaller.

@@ -32,7 +32,7 @@ METHODS = [
     "mixing=dcd codec=int8",
     "mixing=ecd codec=fp16",
     "mixing=moniqua:theta=2,bits=12",
-    "mixing=powergossip",
+    "mixing=powergossip:rank=8",
     "mixing=moshpit",
 ]
 UNEVEN = "0 1\n1 2\n2 3\n3 0\n0 2\n1 3\n1 0\n"  # The push-sum weights of this graph differ.

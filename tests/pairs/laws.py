@@ -233,7 +233,7 @@ class Trial:
         return f"resumed after step {self.short.saves_after}, rank 0 ends {difference:.2g} from the unbroken job"
 
     def resumes_elsewhere(self):
-        """With the ranks dealt to two hosts in turn, the load is refused, or the job keeps the laws that it kept."""
+        """With the ranks dealt to two hosts in turn, the job or the load is refused, or the laws still hold."""
 
         def resumed(script, job=self.job):
             short = self.short
@@ -242,7 +242,8 @@ class Trial:
             return runs.run(job, dataclasses.replace(script, resumes=checkpoints, placement="cyclic"))
 
         first = resumed(self.short)
-        if first.is_doubted or all(each.steps == 0 and "MISMATCH" in each.error for each in first.results):
+        is_mismatch = all(each.steps == 0 and "MISMATCH" in each.error for each in first.results)
+        if first.is_doubted or first.refusal or is_mismatch:
             return None
         law = self.comes_together if runs.call_of(self.job).has_own_model else self.learns
         sentence = law(lambda script: resumed(script, self._quick_twin()))

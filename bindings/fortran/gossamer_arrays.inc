@@ -139,8 +139,12 @@
     procedure(restores), pointer :: restore
     integer(c_intptr_t) :: saved(5 + 3 * 15)
     integer(c_size_t) :: bytes
+    type(c_funptr), volatile :: hidden ! Inlined, copy_descriptor would break the rules of aliasing.
+    type(c_funptr) :: address
     bytes = (5 + 3 * rank(data)) * c_sizeof(saved(1))
-    call c_f_procpointer(c_funloc(copy_descriptor), copy)
+    hidden = c_funloc(copy_descriptor)
+    address = hidden
+    call c_f_procpointer(address, copy)
     call c_f_procpointer(c_funloc(c_memcpy), save)
     call c_f_procpointer(c_funloc(c_memcpy), restore)
     if (changes_bounds) call save(saved, data, bytes)

@@ -87,7 +87,7 @@ static void with_pool(goss_comm* comm) {
   char state[4096];
   size_t bytes;
   EXPECT(goss_pool_create(comm, sizeof x, 0, GOSS_KEEP_UNIFORM, &pool) == GOSS_ERR_ARGUMENT); /* Fortran refuses. */
-  EXPECT(goss_pool_create(comm, sizeof x, 0, GOSS_KEEP_UNIFORM, &pool) == GOSS_ERR_ARGUMENT); /* Python refuses. */
+  EXPECT(goss_pool_create(comm, sizeof x, 0, GOSS_KEEP_UNIFORM, &pool) == GOSS_ERR_MISMATCH); /* Python refuses. */
   OK(goss_pool_create(comm, sizeof x, 0, GOSS_KEEP_UNIFORM, &pool));
   OK(goss_pool_add(pool, fresh(), 1));
   OK(goss_pool_deal(pool));

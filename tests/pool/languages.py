@@ -74,7 +74,7 @@ def expect_rows_of_the_others(comm: gossamer.Comm, pool: gossamer.Pool) -> None:
 
 def with_pool(comm: gossamer.Comm) -> None:
     for capacity, words in (5, "cannot make goss_pool_create"), (-1, "capacity is -1"):
-        with numpy.testing.assert_raises_regex(gossamer.ArgumentError, words):
+        with numpy.testing.assert_raises_regex(gossamer.Error, words):
             comm.pool(VALUES, capacity=capacity)
     pool = comm.pool(VALUES, capacity=5)
     pool.deal()

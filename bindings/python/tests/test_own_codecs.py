@@ -82,8 +82,8 @@ class TheExampleInC(unittest.TestCase):
                     self.assertEqual(sums(4, "my_bf16", *how), sums(4, "bf16:ef=on", *how))
 
     def test_gives_these_bits_for_a_tensor_of_many_chunks(self):
-        """The order of the additions depends on the chunks, and bf16 takes longer chunks unless message_kib= binds."""
-        own, built_in = (sums(3, codec, 3_000_017, config="message_kib=16") for codec in ("my_bf16:ef=off", "bf16"))
+        """The order of the additions depends on the chunks, which both codecs cut alike only for short messages."""
+        own, built_in = (sums(3, codec, 3_000_017, config="message_kib=4") for codec in ("my_bf16:ef=off", "bf16"))
         self.assertTrue(own == built_in)  # assertEqual would search for minutes for the difference.
 
     def test_gives_these_bits_under_choco_and_in_outer_steps(self):

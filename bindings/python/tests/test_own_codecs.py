@@ -72,7 +72,7 @@ class TheExampleInC(unittest.TestCase):
         for ranks in range(1, 9):
             for count in 0, 1, 7, 1009, 20011:
                 with self.subTest(ranks=ranks, count=count):
-                    how = count, 1, "float32", "message_kib=1"  # Both codecs cut such short chunks alike.
+                    how = count, 1, "float32", "message_kib=4"  # Both codecs cut such short chunks alike.
                     self.assertTrue(sums(ranks, "my_bf16:ef=off", *how) == sums(ranks, "bf16", *how))
 
     def test_gives_these_bits_with_error_feedback_in_all_types_and_by_tcp(self):

@@ -56,6 +56,7 @@ class Connector {
   /// Says which process has had another secret, or why OpenSSL has refused a handshake; or is empty.
   [[nodiscard]] const std::string& refusal() const noexcept { return refusal_; }
   [[nodiscard]] std::vector<Attempt>& attempts() noexcept { return attempts_; }
+  [[nodiscard]] const std::vector<Attempt>& attempts() const noexcept { return attempts_; }
   [[nodiscard]] const SocketAddress& address_of(const Attempt& attempt) const { return candidates_[attempt.candidate]; }
   /// Appends the descriptors that step() waits for.
   void add_to(std::vector<pollfd>& ready) const;

@@ -82,7 +82,7 @@ class ControlLink {
 
   const Identity& self_;
   ConnectionPair pair_;
-  Liveness liveness_{Clock::now()};
+  Liveness liveness_{Clock::now(), self_.patience};
   LongFrameSender long_out_;
   LongFrameReceiver long_in_;
   std::vector<Frame> waiting_;               // These frames wait for the first outgoing connection.

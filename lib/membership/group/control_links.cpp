@@ -23,6 +23,7 @@ ControlLinks::ControlLinks(Identity self, Fd listener, std::string_view interfac
       suspicion_(patience_seconds) {
   self_.contact = Contact::of_listener(handshakes_.port(), interface);
   self_.data_contact.port = handshakes_.port();
+  self_.patience = Seconds(patience_seconds);
 }
 
 void ControlLinks::prefer_device(std::string_view device) {

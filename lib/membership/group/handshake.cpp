@@ -150,8 +150,9 @@ OutgoingHandshake::OutgoingHandshake(const Identity& self, NodeId wanted, std::v
 void OutgoingHandshake::give_up_stalled() {
   constexpr Seconds kFirstPatience{2};
   const auto is_stalled = [this, kFirstPatience](Connector::Attempt& attempt) {
+    const Seconds patience = std::max(kFirstPatience * (1 + stalls_), attempt.has_replied ? self_.patience : Seconds());
     if (!attempt.connected || (purpose_ == Purpose::data && attempt.has_replied) ||
-        Clock::now() - attempt.since < kFirstPatience * (1 + stalls_))
+        Clock::now() - attempt.since < patience)
       return false;
     ++stalls_;
     reset_connection(attempt.stream);
@@ -196,7 +197,7 @@ bool OutgoingHandshake::has_no_route() noexcept {
   return has_failed() && std::ranges::none_of(connector_.attempts(), &Connector::Attempt::connected);
 }
 
-bool OutgoingHandshake::has_said_hello() noexcept {
+bool OutgoingHandshake::has_said_hello() const noexcept {
   return std::ranges::any_of(connector_.attempts(), &Connector::Attempt::has_replied);
 }
 

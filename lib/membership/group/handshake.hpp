@@ -44,6 +44,7 @@ struct Identity {
   NodeIds missed;              ///< These members are lost to this one.
   std::size_t kept_bytes = 0;  ///< The program keeps so much memory, which a newcomer must get.
   bool has_begun_steps = false;
+  Seconds patience{0};  ///< The key patience=. A busy process may take so long over a handshake, too.
   Log log{-1};
 
   /// Without a group a lost process cannot return. So the evidence must be stronger: a stopped process is not lost.
@@ -118,9 +119,10 @@ class OutgoingHandshake {
   /// Says who has been seen, which may be this process.
   [[nodiscard]] const std::optional<Sighting>& seen() const noexcept { return seen_; }
   /// Says whether the other process may have accepted a connection already.
-  [[nodiscard]] bool has_said_hello() noexcept;
-  /// Says whether attempts have failed as often as there are addresses.
-  [[nodiscard]] bool has_failed() const noexcept { return connector_.failed(); }
+  [[nodiscard]] bool has_said_hello() const noexcept;
+  /// Says whether attempts have failed as often as there are addresses, and none awaits its welcome. While one
+  /// does, all further attempts fail, even those that reach the other process.
+  [[nodiscard]] bool has_failed() const noexcept { return connector_.failed() && !has_said_hello(); }
   /// Says whether attempts have failed so, and no address is about to answer.
   [[nodiscard]] bool has_no_route() noexcept;
   /// See Connector::report().

@@ -28,7 +28,7 @@ bool Liveness::is_past_first_contact(const Connections& connections, Clock::time
   constexpr Seconds kFirstCall{1};
   const bool has_not_called = !connections.can_receive && now - begun_ > kFirstCall;
   const bool is_hopeless = connections.has_failed_to_call && (connections.is_refused || has_not_called);
-  return reach_ || is_hopeless || now - begun_ > kFirstConnections;
+  return reach_ || is_hopeless || now - begun_ > std::max(kFirstConnections, patience_);
 }
 
 std::vector<Reach> Liveness::judge(const Connections& connections, bool is_lenient, Clock::time_point now) {

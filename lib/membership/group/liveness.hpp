@@ -37,7 +37,9 @@ class Liveness {
     Clock::time_point outgoing_since{};  ///< `can_send` has last changed then.
   };
 
-  explicit Liveness(Clock::time_point now) noexcept : begun_(now), heard_(now) {}
+  /// The first connections may take some seconds, or the patience if that is longer.
+  explicit Liveness(Clock::time_point now, Seconds patience = {}) noexcept
+      : patience_(patience), begun_(now), heard_(now) {}
 
   /// Notes that a frame or a connection has come.
   void hear(Clock::time_point now) noexcept { heard_ = now; }
@@ -69,6 +71,7 @@ class Liveness {
   [[nodiscard]] bool is_past_first_contact(const Connections& connections, Clock::time_point now) const noexcept;
 
   std::optional<Reach> reach_;
+  Seconds patience_;
   Clock::time_point begun_;
   Clock::time_point heard_;
   bool hears_ = false;

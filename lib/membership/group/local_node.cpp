@@ -56,7 +56,10 @@ void LocalNode::settle() {
   NodeIds others;
   for (const auto& [other, link] : node_.links.all()) others.insert(other);
   const double now = Seconds(Clock::now().time_since_epoch()).count();
-  do proposal_due_ = node_.ballots.tick(now, node_.links.patience().count(), others);
+  // A member may be the only one to have seen a loss. Its turn must come before the timeout, whatever the patience.
+  constexpr Seconds kLongestTurn{1};
+  const double turn = std::min(node_.links.patience(), kLongestTurn).count();
+  do proposal_due_ = node_.ballots.tick(now, turn, others);
   while (proposal_due_ && *proposal_due_ <= now);
   if (member_.follow_view()) newcomer_.follow_view();
   send_ballots();

@@ -1,9 +1,10 @@
-// When the end of a connection proves a death.
+// When the end of a connection proves a death, and when a call has failed.
 #include "lib/membership/group/control_links.hpp"
 
 #include <doctest/doctest.h>
 
 #include "tests/support/processes.hpp"
+#include "tests/support/reserved_port.hpp"
 
 namespace gossamer::group::control_links_test {
 namespace {
@@ -80,6 +81,30 @@ TEST_CASE("a closed connection proves a death only without a proxy, and not unde
   CHECK(verdict_on_close(false, true) == Reach::dead);
   CHECK(verdict_on_close(true, true) == Reach::lost);
   CHECK(verdict_on_close(false, false) == Reach::lost);
+}
+
+TEST_CASE("a call whose hello is on its way has not failed, however often its other addresses fail") {
+  Identity callee_self;
+  Identity caller_self;
+  callee_self.id = 1;
+  caller_self.id = 2;
+  IncomingHandshakes callee(callee_self, listen_on(0));
+  Relay slow_path(callee.port());
+  const gossamer::test::ReservedPort nobody;
+  OutgoingHandshake call(caller_self, 1, {loopback_at(slow_path.port()), loopback_at(nobody.number())});
+  const Deadline deadline = Deadline::in(gossamer::test::kHangSeconds);
+  const auto answer = [&] {
+    REQUIRE(!deadline.expired());
+    std::vector<pollfd> listener;
+    callee.add_to(listener);
+    slow_path.step();
+    callee.step({listener.front().fd}, [](NodeId, Purpose) { return true; });
+  };
+  for (; !call.has_said_hello(); call.step()) answer();
+  // The other address gets its turn every 0.4 s.
+  for (const Deadline delay = Deadline::in(1); !delay.expired(); usleep(1000)) REQUIRE(!call.step());
+  CHECK(!call.has_failed());
+  while (!call.step()) answer();
 }
 
 }  // namespace

@@ -46,6 +46,8 @@ TEST_CASE("the first connections get time, unless the other node refuses them") 
   };
   CHECK(verdict({}, 2s).empty());
   CHECK(verdict({}, 1min) == Changes{Reach::lost});
+  CHECK(Liveness(kStart, 2min).judge({}, false, kStart + 1min).empty());
+  CHECK(Liveness(kStart, 2min).judge({}, false, kStart + 3min) == Changes{Reach::lost});
   CHECK(verdict({.has_failed_to_call = true}, 100ms).empty());
   CHECK(verdict({.has_failed_to_call = true}, 2s) == Changes{Reach::lost});
   CHECK(verdict({.can_receive = true, .has_failed_to_call = true}, 2s).empty());

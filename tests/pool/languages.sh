@@ -24,7 +24,7 @@ link=(-L"$(dirname "$library")" -lgossamer "-Wl,-rpath,$(dirname "$library")")
 export GOSSAMER_LIBRARY=$library PYTHONPATH=$sources/bindings/python OMPI_MCA_rmaps_base_oversubscribe=1
 
 run() {
-  timeout 100 "mpirun.$flavour" "$@" >out 2>&1 && [ "$(grep -c ': ok' out)" = 3 ] && return
+  timeout 100 "mpirun.$flavour" "$@" >out 2>&1 && [ "$(grep -o ': ok' out | wc -l)" = 3 ] && return
   cat out
   echo "failed: mpirun.$flavour $*"
   exit 1

@@ -93,7 +93,7 @@ class CommonModel {
   /// Writes the squared length of each array of `moves`.
   void find_squares(const Part& moves, std::span<double> squares) const;
   /// Writes Gains::kept_share() for each array of the fragment, or zeros unless the steps blend.
-  void find_kept_shares(ElementRange fragment, double steps, std::span<float> shares) const;
+  void find_kept_shares(ElementRange fragment, int ranks, double steps, std::span<float> shares) const;
   /// The gains of a fragment's arrays.
   [[nodiscard]] std::span<const float> gains(ElementRange fragment) const {
     return state_.gains.of(state_.gains.fragment_of(fragment));

@@ -55,11 +55,11 @@ double cosine_of(const Gains::Products& of) noexcept {
 
 /// Returns by how much a move that repeats may be amplified. The arguments are the squared lengths of the ranks' own
 /// moves and of their mean.
-double bound_of(double own_squares, double m_m, std::uint64_t steps, double trust) noexcept {
+double bound_of(double own_squares, double m_m, double steps, double trust) noexcept {
   // This is 0 if all ranks have made the move m, and n − 1 if n ranks have made orthogonal moves.
   const double disagreement = own_squares > m_m ? std::min(own_squares / m_m - 1, kMostDisagreement) : 0;
   // A slope above 1 would unsettle ranks that nearly agree, and whose own momentum overshoots.
-  const double slope = std::min({static_cast<double>(steps) / kStepsForUnitSlope, kMostSlope, disagreement});
+  const double slope = std::min({steps / kStepsForUnitSlope, kMostSlope, disagreement});
   return 1 + trust * slope * disagreement;
 }
 
@@ -116,12 +116,14 @@ OuterRule Gains::damped(const OuterRule& rule, std::size_t fragment, const OwnMo
   return with_less_momentum(rule, std::min(1.0, relative_length / kLengthOfFullMomentum));
 }
 
-// The division undoes the amplification, so what is kept reaches the model about as under a plain mean. The length of
-// the moves is not yet known here.
-float Gains::kept_share(const OuterRule& rule, std::size_t fragment, std::size_t array, double steps) const noexcept {
+// The division undoes the amplification, so what is kept reaches the model about as under a plain mean. The moves are
+// not yet known here, so the momentum is the largest that this number of ranks can earn.
+float Gains::kept_share(const OuterRule& rule, std::size_t fragment, std::size_t array, int ranks,
+                        double steps) const noexcept {
   const Fragment& of = fragments_[fragment];
   const OuterRule expected = with_less_momentum(rule, of.history.exchanges == 0 ? 0 : 1);
-  const double amplification = expected.alpha * static_cast<double>(of.gains[array]) / (1 - expected.beta);
+  const double beta = std::min(expected.beta, 1 - 1 / bound_of(ranks, 1, steps, of.history.trust));
+  const double amplification = expected.alpha * static_cast<double>(of.gains[array]) / (1 - beta);
   const double fade = std::max(1 - age_in_steps(fragment, steps) / kBlendSteps, 0.0);
   return static_cast<float>(std::min(fade * kFirstShare / amplification, 1.0));
 }
@@ -143,15 +145,16 @@ bool Gains::brake_if_diverging(std::size_t fragment, const OwnMoves& own) noexce
 std::vector<OuterRule> Gains::adapt(const OuterRule& rule, std::size_t fragment, const OwnMoves& own,
                                     std::span<const Products> products) {
   const double trust = fragments_[fragment].history.trust;
+  const auto steps = static_cast<double>(own.steps);
   double m_m = 0;
   for (const Products& each : products) m_m += each.m_m;
   // Ranks may agree on an array that has far to go, such as a bias. That array may reach a gain of 2 while the ranks
   // disagree on the others.
   const double of_fragment =
-      std::min(bound_of(sum_of(own.squares), m_m, own.steps, trust), 2 * rule.alpha / (1 - rule.beta));
+      std::min(bound_of(sum_of(own.squares), m_m, steps, trust), 2 * rule.alpha / (1 - rule.beta));
   std::vector<OuterRule> rules(products.size(), rule);
   for (std::size_t i = 0; i < rules.size(); ++i) {
-    const double bound = std::max(bound_of(own.squares[i], products[i].m_m, own.steps, trust), of_fragment);
+    const double bound = std::max(bound_of(own.squares[i], products[i].m_m, steps, trust), of_fragment);
     rules[i].beta = std::min(rule.beta, 1 - 1 / bound);
     float& gain = fragments_[fragment].gains[i];
     const double wanted = next_gain(static_cast<double>(gain), cosine_of(products[i]), own.ranks);

@@ -66,7 +66,7 @@ class Gains {
   // The next two functions are for steps that blend.
   /// How much of what orthogonalising drops an array keeps in the fragment's next exchange, from 0 to 1. The ranks take
   /// `steps` steps between two exchanges.
-  [[nodiscard]] float kept_share(const OuterRule& rule, std::size_t fragment, std::size_t array,
+  [[nodiscard]] float kept_share(const OuterRule& rule, std::size_t fragment, std::size_t array, int ranks,
                                  double steps) const noexcept;
   /// Returns `rule`, with less momentum if this is an early exchange whose moves are far shorter than the earlier
   /// moves. Must be called before brake_if_diverging(), which adds these moves to the history.

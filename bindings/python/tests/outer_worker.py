@@ -93,7 +93,8 @@ def follows_the_formulas():
         length = sum(squares) ** 0.5
         momentum = 0.65 * min(length * len(lengths) / (0.8 * sum(lengths)), 1) if lengths else 0
         rate = 1.2 * 1.65 / (1 + momentum)
-        kept = min(1.3 * (1 - (step - 2) / 180) / (gains[0] * (1.2 / 0.35 if lengths else rate)), 1)
+        amplification = 1.2 * min(1 / 0.35, bound_of(dist.get_world_size(), torch.ones(1))) if lengths else rate
+        kept = min(1.3 * (1 - (step - 2) / 180) / (gains[0] * amplification), 1)
         lengths.append(length)
         moves[0] = flattened(moves[0]).lerp(moves[0], kept)  # The second layer has a single row.
         whole = torch.cat([each.flatten() for each in moves])

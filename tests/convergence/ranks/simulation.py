@@ -113,7 +113,8 @@ class OuterSteps(Exchange):
         relative_length = length * len(self.lengths) / (sum(self.lengths) + TINY)
         self.largest_beta = MOMENTUM * (min(relative_length / 0.8, 1) if fade else 1)
         rate = RATE * (1 + MOMENTUM) / (1 + self.largest_beta)
-        shares = 1.3 * fade / (self.gains * (RATE / (1 - MOMENTUM) if self.lengths else rate))
+        largest_bound = float(self._bound(torch.tensor(float(len(models))), torch.tensor(1.0)))
+        shares = 1.3 * fade / (self.gains * (RATE * min(1 / (1 - MOMENTUM), largest_bound) if self.lengths else rate))
         self.lengths.append(length)
         for tensor, share in zip(self.layout.tensors(mean).values(), shares.clamp(max=1), strict=True):
             matrix = tensor.view(len(tensor), -1)

@@ -61,7 +61,8 @@ class Oracle {
     for (int period = periods.first; period < periods.second; ++period) {
       const double fade = blends_ ? std::max(1 - age_ / 180.0, 0.0) : 0;
       age_ += std::min(every, 30);
-      find_means(ranks, period, 1.3 * fade / (exchanges_ == 0 ? 1.2 * 1.65 : 1.2 / 0.35));
+      const double largest_bound = 1 + (ranks - 1) * std::min({ranks - 1.0, every / 15.0, 2.0});
+      find_means(ranks, period, 1.3 * fade / (exchanges_ == 0 ? 1.2 * 1.65 : 1.2 * std::min(1 / 0.35, largest_bound)));
       const std::size_t each = arrays_.size() / lengths_.size();
       for (std::size_t k = 0; k < lengths_.size(); ++k) {
         const std::span<Array> fragment = std::span(arrays_).subspan(k * each, each);

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -108,6 +109,8 @@ class Codec : public TensorCodec {
   /// Once per call, before begin(): changes this rank's whole gradient in place, before it is scaled and before the
   /// residual is added. For momentum and clipping.
   virtual void condition(Chunk /*gradient*/, const StepContext& /*context*/) {}
+  /// Once per call, before begin(), if the caller adds the error of this call's payloads to the next call's values.
+  virtual void note_feedback(const StepContext& /*context*/) {}
   /// After begin(): values that the caller replaces by their maxima over all ranks before encode(), so that ranks can
   /// share scales. Their number is the same in every call and on every rank.
   [[nodiscard]] virtual std::span<float> maxima() noexcept { return {}; }
@@ -239,6 +242,8 @@ struct CodecEntry {
   /// The settings that reduce=auto chooses from, besides reduce=allgather. Empty: the codec has no such settings.
   std::span<const Alternative> alternatives = {};
   std::function<std::unique_ptr<TensorCodec>(const Options& options, const Shape& shape)> make;
+  /// Returns a sentence about a harm that no error shows, once for the process, or nothing. The function may be empty.
+  std::function<std::string()> take_warning = {};
 };
 
 /// The built-in codecs.
@@ -247,6 +252,8 @@ std::span<const CodecEntry> codecs() noexcept;
 /// since tensors may refer to them. Any thread may call both functions.
 void add_codec(CodecEntry entry);
 void remove_codec(std::string_view name) noexcept;
+/// How often add_codec() has been called. While this number stays, a spec keeps its meaning.
+std::uint64_t codec_additions() noexcept;
 /// Throws `argument`, with the known names, for any other name.
 const CodecEntry& find_codec(std::string_view name);
 

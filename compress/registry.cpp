@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <deque>
 #include <map>
 #include <mutex>
@@ -97,6 +98,9 @@ std::vector<std::string_view> reductions(const CodecEntry& entry) {
 }
 
 /// The value of reduce=, checked.
+// Order of memory: this count publishes nothing. Who sees it change looks the codec up under the mutex.
+std::atomic<std::uint64_t> additions = 0;
+
 std::string reduction_of(const CodecEntry& entry, const Options& options) {
   std::string value = options.text("reduce");
   const std::vector<std::string_view> known = reductions(entry);
@@ -122,6 +126,11 @@ void add_codec(CodecEntry entry) {
   const std::lock_guard lock(added.mutex);
   const CodecEntry& kept = added.entries.emplace_back(std::move(entry));
   added.by_name[kept.name] = &kept;
+  ++additions;
+}
+
+std::uint64_t codec_additions() noexcept {
+  return additions.load(std::memory_order_relaxed);
 }
 
 void remove_codec(std::string_view name) noexcept {

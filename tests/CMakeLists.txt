@@ -451,7 +451,7 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
   add_test(NAME tools.codecs.device COMMAND gossamer_command codecs --count 2000 --device)
   set_tests_properties(tools.codecs.device PROPERTIES LABELS "tools;device" TIMEOUT 120
     ENVIRONMENT LD_LIBRARY_PATH=${CMAKE_CURRENT_BINARY_DIR}/fake_cuda
-    PASS_REGULAR_EXPRESSION "int8 .* [0-9.]+ +[0-9.]+\n")
+    PASS_REGULAR_EXPRESSION "int8 +re-encode +on( +[0-9.]+)( +[0-9.]+)( +[0-9.]+)( +[0-9.]+)( +[0-9.]+)( +[0-9.]+)( +[0-9.]+)( +[0-9.]+) ")
   add_test(NAME tools.codecs.files COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/tools/gradient_files_check.py
     $<TARGET_FILE:gossamer_command>)
   set_tests_properties(tools.codecs.files PROPERTIES LABELS tools TIMEOUT 120)

@@ -106,6 +106,7 @@ const std::vector<Rule>& rules() {
       {"lib/communicator/", over_team({"transport/", "lib/bootstrap/", "lib/membership/", "lib/state/", "lib/plan/",
                                        "lib/outer/", "lib/tensor/", "lib/communicator/"})},
       {"lib/pool/", over_team({"lib/state/", "lib/plan/", "lib/communicator/", "lib/pool/"})},
+      {"lib/comparison/", over_team({"gossamer/", "lib/comparison/"})},
       {"lib/", {"base/", "compress/", "topology/", "transport/", "gossamer/", "lib/"}},
   };
   return kRules;

@@ -238,7 +238,7 @@ double work_of_other(const std::string& codec, const Machine& machine) {
   CodecsOptions options;
   options.count = 1U << 20U;
   options.ranks = machine.ranks;
-  const CodecRow row = measure_codec(codec, normal_values(options), options);
+  const CodecRow row = measure_codec(codec, load_subjects(options), options);
   double here = sizeof(float) * 1e-9 * (1 / row.encode_rate + 1 / row.decode_rate);
   // The passes of topk also serve its error feedback. A linear codec needs further passes for that.
   if (make_codec(codec, {DType::float32, {1024, 1024}}).codec->linear() != nullptr) here += feedback_work_per_element();

@@ -218,16 +218,14 @@ void add_codecs(CLI::App& app, CodecsOptions& options) {
       ->allow_extra_args(false);
   auto* input = app.add_option("-i,--input", options.inputs,
                                "gradients in a file of NumPy (.npy, .npz), of safetensors, or of lammps_surrogate "
-                               "--record; repeat it for more ranks")
-                    ->allow_extra_args(false)
+                               "--record; give one file for each rank, or more")
                     ->type_name("FILE");
   add_number(app, "--at-least", options.at_least, OptionRange{Quantity::count, "0", "1P"},
              "leave out recorded tensors with fewer elements")
       ->needs(input);
   add_number(app, "--count", options.count, elements("4G"), "measure on a matrix of this many normal values")
       ->excludes(input);
-  add_number(app, "--ranks", options.ranks, counts(1, 65536),
-             "ranks of the ring for which the ratio of bytes sent is predicted");
+  add_number(app, "--ranks", options.ranks, counts(1, 65536), "ranks of the ring");
   add_seed(app, options.seed, "seed of the normal values");
   app.add_flag("--device", options.device, "also time the kernels on the first GPU, for codecs that have them");
   auto* markdown = app.add_flag("--markdown", options.markdown, "a Markdown table");
@@ -341,8 +339,8 @@ const CLI::App* add_advise_command(CLI::App& app, AdviseOptions& options) {
 
 const CLI::App* add_codecs_command(CLI::App& app, CodecsOptions& options) {
   CLI::App* codecs = app.add_subcommand("codecs",
-                                        "Measure codecs by themselves: size of a payload, ratio in a ring, error and "
-                                        "speed on one core. Exits with 1 when an error is above the codec's bound.");
+                                        "Compare codecs: size, error and speed of one payload, and bytes and errors in "
+                                        "a real ring. Exits with 1 when an error is above the codec's bound.");
   codecs->option_defaults()->always_capture_default();
   add_codecs(*codecs, options);
   add_examples(*codecs, {"gossamer codecs --codec int8 --codec topk:ratio=0.01 --count 256K"});

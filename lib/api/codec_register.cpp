@@ -1,5 +1,7 @@
 // The functions by which a program adds a codec to the registry.
 #include <algorithm>
+#include <cstddef>
+#include <cstring>
 #include <mutex>
 
 #include "lib/api/guard.hpp"
@@ -32,10 +34,14 @@ void expect_free_name(std::string_view name) {
   }
 }
 
-std::shared_ptr<CodecDefinition> definition_of(const goss_codec& codec) {
-  if (codec.struct_size < sizeof(goss_codec)) {
-    fail(Status::argument, "struct_size is ", codec.struct_size, ": set it to sizeof(goss_codec)");
+/// The struct of an older program is shorter, and its further fields count as zeros.
+std::shared_ptr<CodecDefinition> definition_of(const goss_codec& given) {
+  constexpr std::size_t kFirstSize = offsetof(goss_codec, context) + sizeof(void*);
+  if (given.struct_size < kFirstSize) {
+    fail(Status::argument, "struct_size is ", given.struct_size, ": set it to sizeof(goss_codec)");
   }
+  goss_codec codec{};
+  std::memcpy(&codec, &given, std::min(given.struct_size, sizeof codec));
   expect_free_name(&required(codec.name, "name"));
   if (codec.encode == nullptr || codec.decode == nullptr) fail(Status::argument, "encode or decode is NULL");
   if (!(codec.bits >= 0 && codec.bits <= 32)) {
@@ -54,12 +60,20 @@ std::shared_ptr<CodecDefinition> definition_of(const goss_codec& codec) {
 goss_status goss_codec_register(const goss_codec* codec) {
   return guard([&] {
     const std::shared_ptr<CodecDefinition> definition = definition_of(required(codec, "codec"));
-    const auto make = [definition](const Options& options, const Shape& shape) -> std::unique_ptr<TensorCodec> {
-      return make_own_codec(definition, shape, options.flag("ef"));
+    const auto make = [definition](const Options& /*options*/, const Shape& shape) -> std::unique_ptr<TensorCodec> {
+      return make_own_codec(definition, shape);
     };
     const std::lock_guard lock(Definitions::all().mutex);
+    for (const std::shared_ptr<CodecDefinition>& each : Definitions::all().list) {
+      if (each->name == definition->name) each->is_replaced = true;
+    }
     Definitions::all().list.push_back(definition);
-    add_codec({.name = definition->name, .summary = "", .error_feedback = true, .error = 1, .make = make});
+    add_codec({.name = definition->name,
+               .summary = "",
+               .error_feedback = true,
+               .error = 1,
+               .make = make,
+               .take_warning = [definition] { return definition->take_warning(); }});
   });
 }
 

@@ -24,7 +24,7 @@ class ResidualWatch {
     error_squares_ += error_squares;
   }
 
-  /// Ends the last call. Returns by which factor the residual has exploded, or 0.
+  /// Ends the last call. Returns by which factor the residual has grown by feeding on itself, or 0.
   double begin_call(const StepContext& context) noexcept {
     const bool amplifies = error_squares_ > kAboveRounding * std::exchange(input_squares_, 0);
     const double residual =
@@ -33,12 +33,11 @@ class ResidualWatch {
     rises_ = has_grown ? rises_ + 1 : 0;
     if (!has_grown) start_ = residual;
     last_ = residual;
-    return amplifies && rises_ >= kRises && residual > kGrowth * start_ ? residual / start_ : 0;
+    return amplifies && rises_ >= kRises ? residual / start_ : 0;
   }
 
  private:
   static constexpr int kRises = 4;
-  static constexpr double kGrowth = 1000;
   static constexpr double kAboveRounding = 1.001;
 
   double input_squares_ = 0;  // The encoder has got these values in this call.
@@ -48,6 +47,11 @@ class ResidualWatch {
   double start_ = 0;  // The residual has grown in each of the `rises_` calls since it had this norm.
   int rises_ = 0;
 };
+
+std::string advice_on_residual(std::string_view codec) {
+  return sentence(": error feedback needs a codec whose error is well below its input. Take more bits, or ", codec,
+                  ":ef=off");
+}
 
 /// The words go into several hashes in turn, so that no multiplication waits for the one before.
 std::uint32_t checksum(std::span<const float> values) noexcept {
@@ -73,8 +77,8 @@ std::uint32_t checksum(std::span<const float> values) noexcept {
 /// values as the sender has decoded them; the body.
 class OwnCodec final : public Codec {
  public:
-  OwnCodec(std::shared_ptr<CodecDefinition> definition, const Shape& shape, bool has_error_feedback)
-      : definition_(std::move(definition)), dims_(shape.dims), watches_(has_error_feedback) {
+  OwnCodec(std::shared_ptr<CodecDefinition> definition, const Shape& shape)
+      : definition_(std::move(definition)), dims_(shape.dims) {
     const std::string words = sentence(definition_->name, " ", definition_->version, " ", definition_->given.bits);
     identity_ = static_cast<std::uint32_t>(fnv1a(words.data(), words.size()) >> 8) & ~kIsRaw;
   }
@@ -94,14 +98,15 @@ class OwnCodec final : public Codec {
   }
   [[nodiscard]] bool surveys() const noexcept override { return false; }
 
-  void condition(Chunk /*gradient*/, const StepContext& context) override {
-    if (!watches_) return;
+  void note_feedback(const StepContext& context) override {
+    constexpr double kSuspiciousGrowth = 3;
+    constexpr double kFatalGrowth = 1000;
     is_watched_ = true;
     const double growth = watch_.begin_call(context);
-    if (growth == 0) return;
-    refuse(sentence("lets the residual explode, which has grown ", fixed(growth, 0),
-                    " times: error feedback needs a codec whose error is well below its input. Take more bits, or ",
-                    name(), ":ef=off"));
+    if (growth > kFatalGrowth)
+      refuse(sentence("lets the residual explode, which has grown ", fixed(growth, 0), " times",
+                      advice_on_residual(name())));
+    if (growth > kSuspiciousGrowth) definition_->harms.note(Harm::growing_residual);
   }
   void begin(Chunk /*tensor*/, const StepContext& context) override { random_ = context.own; }
 
@@ -109,6 +114,7 @@ class OwnCodec final : public Codec {
     Bytes body = std::as_bytes(chunk.floats());
     const bool is_raw = chunk.count == 0 || !call_encode(chunk);
     std::span<const float> decoded = chunk.floats();
+    note_payload(chunk.count, is_raw);
     if (!is_raw) {
       decoded = call_decode(chunk);
       body = last_body();
@@ -159,6 +165,13 @@ class OwnCodec final : public Codec {
       squares += kernels::sum_of_squares({differences.data(), count});
     }
     return squares;
+  }
+
+  void note_payload(std::size_t count, bool is_raw) noexcept {
+    constexpr std::uint64_t kFewestPayloads = 8;
+    raw_excess_ += (is_raw ? 1 : -1) * static_cast<double>(count);
+    if (++payloads_ >= kFewestPayloads && raw_excess_ > 0) definition_->harms.note(Harm::raw_payloads);
+    if (definition_->is_replaced) definition_->harms.note(Harm::replaced);
   }
 
   [[noreturn]] void refuse(std::string_view words) const { fail(Status::argument, "codec ", name(), " ", words); }
@@ -248,9 +261,10 @@ class OwnCodec final : public Codec {
   std::vector<std::size_t> dims_;
   std::uint32_t identity_ = 0;
   RandomStream random_;
-  bool watches_;
-  bool is_watched_ = false;  // Only all-reduces tell where a call begins.
+  bool is_watched_ = false;  // The caller keeps a residual.
   ResidualWatch watch_;
+  std::uint64_t payloads_ = 0;
+  double raw_excess_ = 0;  // So many more values have travelled raw than compressed.
 
   // The callbacks write only into these buffers, which have the last payload and its values.
   mutable std::vector<std::byte> body_;
@@ -262,9 +276,21 @@ class OwnCodec final : public Codec {
 
 }  // namespace
 
-std::unique_ptr<Codec> make_own_codec(std::shared_ptr<CodecDefinition> definition, const Shape& shape,
-                                      bool has_error_feedback) {
-  return std::make_unique<OwnCodec>(std::move(definition), shape, has_error_feedback);
+std::string CodecDefinition::take_warning() {
+  const std::optional<Harm> harm = harms.take();
+  if (!harm) return {};
+  if (harm == Harm::growing_residual)
+    return sentence("codec ", name, " lets the residual grow fast", advice_on_residual(name));
+  if (harm == Harm::raw_payloads) {
+    return sentence("most payloads of codec ", name, " are longer than the values, which therefore travel ",
+                    "uncompressed. Check the type of what encode returns");
+  }
+  return sentence("codec ", name, " has been registered again, but earlier tensors still run the earlier codec. ",
+                  "Make the tensors or the communicator anew");
+}
+
+std::unique_ptr<Codec> make_own_codec(std::shared_ptr<CodecDefinition> definition, const Shape& shape) {
+  return std::make_unique<OwnCodec>(std::move(definition), shape);
 }
 
 }  // namespace gossamer

@@ -157,7 +157,9 @@ Exchange Communicator::take_unregistered(const UnregisteredKind& kind) {
   std::size_t others = 0;
   TensorSlot* slot = tensors_.take_free(kind, others);
   if (slot == nullptr) {
+    const std::uint64_t known_codecs = codec_additions();
     auto made = std::make_unique<TensorSlot>(*this, registrar_->make_unregistered(kind));
+    made->known_codecs = known_codecs;
     made->is_registered = false;
     made->codec = kind.codec;
     made->reduction = kind.reduction;

@@ -151,7 +151,7 @@ TensorSlot* TensorTable::take_free(const UnregisteredKind& kind, std::size_t& ot
   const auto place = std::find_if(free_.rbegin(), free_.rend(), [&](const TensorSlot* slot) {
     const Shape& shape = slot->tensor->shape();
     return kind.count == shape.dims.front() && kind.dtype == shape.dtype && kind.reduction == slot->reduction &&
-           kind.codec == slot->codec;
+           kind.codec == slot->codec && slot->known_codecs == codec_additions();
   });
   others = free_.size() - (place == free_.rend() ? 0 : 1);
   if (place == free_.rend()) return nullptr;

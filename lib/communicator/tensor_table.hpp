@@ -44,6 +44,7 @@ struct TensorSlot {
   std::string chosen;  ///< It says why the tensor has its codec, and is empty if the program has named the codec.
 
   Reduction reduction = Reduction::sum;  ///< Only an all-reduce without a tensor has another.
+  std::uint64_t known_codecs = 0;        ///< Such a slot was made when codec_additions() had this value.
   // Order of memory: this count publishes no data, and needs no order.
   std::atomic<std::uint64_t> calls = 0;  ///< IdleKeys has been told of so many calls.
 

@@ -41,6 +41,7 @@ class ChunkStream final : public PayloadStream {
   [[nodiscard]] bool learns() const noexcept override { return false; }
   [[nodiscard]] bool surveys() const noexcept override { return codec_.surveys(); }
 
+  void note_feedback(const StepContext& context) override { codec_.note_feedback(context); }
   void begin(std::span<float> values, const StepContext& context) override {
     values_ = values;
     codec_.begin(chunk_of(values, 0), context);

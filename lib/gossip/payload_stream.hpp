@@ -29,6 +29,8 @@ class PayloadStream {
   /// False: begin() does not read the values, so each chunk may be filled just before its encode().
   [[nodiscard]] virtual bool surveys() const noexcept = 0;
 
+  /// See Codec::note_feedback().
+  virtual void note_feedback(const StepContext& /*context*/) {}
   /// `values`: the whole vector. A chunk stays unchanged until its encode().
   virtual void begin(std::span<float> values, const StepContext& context) = 0;
   virtual Bytes encode(std::size_t message, MutableBytes slot) = 0;

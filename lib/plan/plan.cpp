@@ -70,6 +70,7 @@ Plan::Plan(const Team& team, PlanSpec spec)
       layout_(spec.layout),
       is_between_ranks_(spec.is_between_ranks),
       registered_codec_(spec.codec.spec),
+      codec_entry_(find_codec(Spec::parse(registered_codec_).name)),
       codec_(spec.codec.spec),
       random_(team, name(), team.size),
       unregistered_(spec.unregistered),
@@ -366,6 +367,8 @@ Task Plan::counted(Task body, DataRefusal refusal) {
   totals_.add({1, bytes_, call_.traffic, call_.time});
   team_.observations->time.add(call_.begun(), call_.time.total);
   if (error) allocating_for(name(), shape_, [&] { std::rethrow_exception(error); });
+  if (!codec_entry_.take_warning || !team_.log.on(LogLevel::warn)) co_return;
+  if (const std::string warning = codec_entry_.take_warning(); !warning.empty()) team_.log.warn(warning);
 }
 
 // ---- The two halves, for a sharded tensor ---------------------------------------------------------------------------

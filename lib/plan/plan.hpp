@@ -218,6 +218,7 @@ class Plan {
   std::uint32_t layout_;
   bool is_between_ranks_;
   std::string registered_codec_;
+  const CodecEntry& codec_entry_;
   std::string codec_;
   RandomStreams random_;
   std::optional<UnregisteredCalls> unregistered_;

@@ -52,11 +52,11 @@ build release gossamer_command
 bin=$root/build/release
 mkdir -p "$root/out/codec_table"
 cd "$root/out/codec_table"
-quietly codec-table.log "Recording gradients" mpirun.openmpi -n 4 "$bin/examples/lammps_surrogate/lammps_surrogate" \
+quietly codec-table.log "Recording gradients" mpirun.openmpi -n 8 "$bin/examples/lammps_surrogate/lammps_surrogate" \
   --epochs 10 --codecs identity --record gradients
 
 measure=("$bin/tools/gossamer" codecs --markdown)
-for rank in 0 1 2 3; do measure+=(--input "gradients.rank$rank"); done
+for rank in {0..7}; do measure+=(--input "gradients.rank$rank"); done
 fill "$root/docs/measurements.md" measured
 empty_table_of_papers > papers.md
 fill papers.md headlines --at-least 1024

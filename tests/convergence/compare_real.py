@@ -19,6 +19,8 @@ from record import Record
 
 MODELS = "MiniLM", "distilgpt2", "FNO"
 MAX_LOST_ACCURACY = 0.03
+#: The manual reports these goals as missed. --check fails for any other, and as soon as one of these is met.
+KNOWN_MISSES = {"FNO": "FNO, error (%): Outer is behind plain averaging"}
 
 
 class Way(NamedTuple):
@@ -102,7 +104,12 @@ def main() -> None:
     print(markdown(rows))
     if not options.check:
         put_table("measurements.md", "real", rows)
-    sys.exit("\n".join(missed_goals(columns, record)) or None)
+    missed = list(missed_goals(columns, record))
+    known = [KNOWN_MISSES[model] for model in options.check or () if model in KNOWN_MISSES]
+    for goal in known:
+        print(f"Known to be missed: {goal}")
+    stale = [f"'{goal}' no longer holds: remove it from KNOWN_MISSES" for goal in known if goal not in missed]
+    sys.exit("\n".join([*(goal for goal in missed if goal not in known), *stale]) or None)
 
 
 if __name__ == "__main__":

@@ -343,6 +343,30 @@ static void statistics(goss_comm* comm) {
   goss_tensor_destroy(tensor);
 }
 
+static int never(int call) {
+  return call < 0;
+}
+
+static void compare_codecs(void) {
+  static float values[64 * 64];
+  const size_t dims[] = {64, 64};
+  const goss_tensor_descriptor array = {sizeof array, "weight", GOSS_FLOAT32, 2, dims, NULL};
+  const void* const data = values;
+  goss_codec_figures figures = {.struct_size = sizeof figures};
+  goss_comparison* comparison = NULL;
+  REFUSED(goss_comparison_create(1, 2, 1, 0, &comparison)), SAYS("ranks is 1");
+  OK(goss_comparison_create(2, 2, 1, 0, &comparison));
+  REFUSED(goss_comparison_run(comparison, "bf16", NULL, &figures)), SAYS("no gradients");
+  for (int i = 0; i < 64 * 64; ++i) values[i] = (float)(i % 100); /* These values and their halves fit bf16. */
+  REFUSED(goss_comparison_add(comparison, 1, NULL, &data));
+  OK(goss_comparison_add(comparison, 1, &array, &data));
+  OK(goss_comparison_run(comparison, "bf16", NULL, &figures));
+  TRUE(figures.error == 0 && figures.ratio > 1.9 && figures.ratio < 2 && strstr(figures.notes, "one step") != NULL);
+  EXPECT(GOSS_ERR_PEER, goss_comparison_run(comparison, "bf16", never, &figures));
+  goss_comparison_destroy(comparison);
+  goss_comparison_destroy(NULL);
+}
+
 static void codec_alone(void) {
   static float in[COUNT], out[COUNT];
   const size_t dims[] = {SIDE, COUNT / SIDE};
@@ -363,6 +387,7 @@ static void codec_alone(void) {
   /* NOLINTNEXTLINE(misc-redundant-expression): that makes NaN */
   in[1] = zero / zero;
   EXPECT(GOSS_ERR_NUMERIC, goss_codec_apply("bf16", in, out, 2, dims, 1, &bytes));
+  compare_codecs();
 }
 
 /* If ranks disagree, the call fails on all of them. A disagreement about a call ends the communicator. */

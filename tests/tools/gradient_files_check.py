@@ -25,10 +25,10 @@ def values():
     return ((places * places % 7 - 3) * 2.0 ** (places % 5)).reshape(3, 7, 53)
 
 
-def run(path):
+def run(*paths):
     """The errors of blocks and of low ranks depend on the order of the values, and on the shape."""
     codecs = "--codec", "efsign:block=8", "--codec", "powersgd:rank=1"
-    return subprocess.run([GOSSAMER, "codecs", "--json", *codecs, "--input", path], capture_output=True, text=True)
+    return subprocess.run([GOSSAMER, "codecs", "--json", *codecs, "--input", *paths], capture_output=True, text=True)
 
 
 class Files(unittest.TestCase):
@@ -41,10 +41,10 @@ class Files(unittest.TestCase):
             save(file, *arguments, **options)
         return self.path
 
-    def figures(self, path):
-        ended = run(path)
+    def figures(self, *paths):
+        ended = run(*paths)
         self.assertEqual(ended.returncode, 0, ended.stderr)
-        return [(each["ratio"], each["error"]) for each in json.loads(ended.stdout)["codecs"]]
+        return [(each["payload_bytes"], each["error"]) for each in json.loads(ended.stdout)["codecs"]]
 
     def assert_refused(self, path, words):
         ended = run(path)
@@ -60,6 +60,33 @@ class Files(unittest.TestCase):
                 for save in numpy.save, numpy.savez, numpy.savez_compressed:
                     with self.subTest(dtype=dtype, order=order, save=save.__name__):
                         self.assertEqual(self.figures(self.saved(save, values().astype(dtype, order))), self.plain)
+
+    def test_the_ratios_are_those_of_the_files_type(self):
+        def ratios(dtype):
+            rows = json.loads(run(self.saved(numpy.save, values().astype(dtype))).stdout)["codecs"]
+            return numpy.array([rows[0]["ratio"], rows[0]["ring_ratio"]])
+
+        numpy.testing.assert_allclose(ratios("f8"), 2 * ratios("f4"), rtol=0.01)
+
+    def test_complex_numbers_are_pairs(self):
+        pairs = numpy.stack([values(), values()[::-1]], axis=-1)
+        expected = self.figures(self.saved(numpy.save, pairs.astype("float32")))
+        for dtype in "<c8", ">c8", "<c16":
+            for order in "CF":
+                numbers = (pairs[..., 0] + 1j * pairs[..., 1]).astype(dtype, order)
+                self.assertEqual(self.figures(self.saved(numpy.save, numbers)), expected)
+
+    def test_several_files_go_by_their_names_and_may_lack_some(self):
+        def figures(**second):
+            other = self.path.with_name("other.npz")
+            numpy.savez(other, **second)
+            return self.figures(self.saved(numpy.savez, a=values(), b=-values()[::-1]), other)
+
+        self.assertEqual(figures(b=values(), a=2 * values()), figures(a=2 * values(), b=values()))
+        self.assertEqual(figures(b=values()), figures(a=0 * values(), b=values()))
+        for other in {"a": values()[1:]}, {"c": values()}:
+            numpy.savez(self.path.with_name("other.npz"), **other)
+            self.assertIn("holds other tensors", run(self.path, self.path.with_name("other.npz")).stderr)
 
     def test_later_versions_of_the_header(self):
         for version in (2, 0), (3, 0):
@@ -89,7 +116,6 @@ class Files(unittest.TestCase):
 
         for save, contents, words in [
             (numpy.save, numpy.arange(3), "has integers"),
-            (numpy.save, 1j * values(), "complex numbers"),
             (numpy.save, {"weight": values()}, "Python's objects"),
             (numpy.save, numpy.zeros(3, "f4,f4"), "records with named fields"),
             (numpy.save, [numpy.nan], "NaN or Inf"),

@@ -13,7 +13,8 @@ namespace {
 
 constexpr std::size_t kMinCompress = 1024;  // elements: the default of the configuration
 constexpr std::size_t kPasses = 7;
-constexpr double kPatienceSeconds = 1.5;
+constexpr double kSecondsForNormalValues = 1.5;
+constexpr double kSecondsForFiles = 0.2;  // A model may be far larger.
 
 /// What one pass over all tensors of all ranks comes to.
 struct Pass {
@@ -35,10 +36,13 @@ void timed(double& seconds, const Work& work) {
 class TensorBench {
  public:
   TensorBench(const std::string& spec, const Shape& shape, int ring, std::size_t ranks) : values_(ranks) {
+    const Shape floats{DType::float32, shape.dims};
+    const std::string in_force = make_common_codec(spec, shape, kMinCompress).spec;
+    if (in_force == "identity") payload_factor_ = static_cast<double>(size_of(shape.dtype)) / sizeof(float);
     for (std::size_t rank = 0; rank < ranks; ++rank) {
-      CodecChoice choice = make_common_codec(spec, shape, kMinCompress);
+      CodecChoice choice = make_codec(in_force, floats);
       const Dimension dimensions[] = {{.size = static_cast<std::size_t>(ring)}};
-      plans_.push_back(cheapest(plans_to_take(choice, shape, dimensions)));
+      plans_.push_back(cheapest(plans_to_take(choice, floats, dimensions)));
       benches_.push_back(make_bench(*plans_.back().codec, shape.count()));
     }
   }
@@ -55,7 +59,7 @@ class TensorBench {
     share_maxima();
     for (std::size_t rank = 0; rank < benches_.size(); ++rank) {
       timed(pass.encode_seconds, [&] { benches_[rank]->encode(); });
-      pass.payload_bytes += static_cast<double>(benches_[rank]->payload_bytes());
+      pass.payload_bytes += payload_factor_ * static_cast<double>(benches_[rank]->payload_bytes());
       decoded_.assign(values_[rank].size(), 0.0F);
       timed(pass.decode_seconds, [&] { benches_[rank]->decode(decoded_); });
       compare(values_[rank], pass);
@@ -92,6 +96,7 @@ class TensorBench {
   std::vector<std::unique_ptr<CodecBench>> benches_;
   std::vector<std::vector<float>> values_;  ///< what each rank encodes
   std::vector<float> decoded_;
+  double payload_factor_ = 1;  ///< Uncompressed values travel in their own type, and not as the floats of the bench.
 };
 
 std::string reduction_of(const ReductionPlan& plan) {
@@ -131,20 +136,10 @@ void check(const std::vector<Pass>& passes, double allowed, CodecRow& row) {
   }
 }
 
-/// Sets `row.reduction`, that of the largest tensor, and `row.ring_ratio`, over all tensors.
-void describe(const std::vector<TensorBench>& tensors, const std::vector<Gradient>& gradients, int ring,
-              CodecRow& row) {
-  const auto largest = std::max_element(gradients.begin(), gradients.end(), [](const Gradient& a, const Gradient& b) {
-    return a.values.size() < b.values.size();
-  });
-  row.reduction = reduction_of(tensors[static_cast<std::size_t>(largest - gradients.begin())].plan());
-  double dense = 0, predicted = 0;
-  for (std::size_t i = 0; i < tensors.size(); ++i) {
-    const Shape shape{DType::float32, gradients[i].dims};
-    dense += 2.0 * (ring - 1) / ring * static_cast<double>(shape.bytes());
-    predicted += tensors[i].plan().bytes;
-  }
-  row.ring_ratio = predicted > 0 ? dense / predicted : 0;
+/// The reduction of the largest tensor.
+std::string main_reduction(const std::vector<TensorBench>& tensors, const std::vector<Gradient>& gradients) {
+  const auto largest = std::ranges::max_element(gradients, {}, [](const Gradient& each) { return each.values.size(); });
+  return reduction_of(tensors[static_cast<std::size_t>(largest - gradients.begin())].plan());
 }
 
 }  // namespace
@@ -157,12 +152,16 @@ CodecRow measure_codec(const std::string& spec, const Subjects& subjects, const 
   const std::vector<Gradient>& first = subjects.ranks.front();
   std::vector<TensorBench> tensors;
   tensors.reserve(first.size());
+  double bytes = 0;
   for (const Gradient& gradient : first) {
-    tensors.emplace_back(spec, Shape{DType::float32, gradient.dims}, options.ranks, subjects.ranks.size());
+    const Shape shape{gradient.dtype, gradient.dims};
+    tensors.emplace_back(spec, shape, options.ranks, subjects.ranks.size());
+    bytes += static_cast<double>(shape.bytes());
   }
-  describe(tensors, first, options.ranks, row);
+  row.reduction = main_reduction(tensors, first);
 
   std::vector<Pass> passes;
+  const double patience = subjects.normal ? kSecondsForNormalValues : kSecondsForFiles;
   const double begin = processor_seconds();
   do {
     Pass pass;
@@ -173,11 +172,10 @@ CodecRow measure_codec(const std::string& spec, const Subjects& subjects, const 
       tensors[i].run(gradient, static_cast<std::uint32_t>(passes.size()), pass);
     }
     passes.push_back(pass);
-  } while (passes.size() < kPasses && processor_seconds() - begin < kPatienceSeconds);
+  } while (passes.size() < kPasses && processor_seconds() - begin < patience);
 
   check(passes, allowed_error(spec, subjects), row);
   const auto ranks = static_cast<double>(subjects.ranks.size());
-  const double bytes = static_cast<double>(subjects.count()) * sizeof(float);
   row.error = passes.front().error();
   row.payload_bytes = passes.front().payload_bytes / ranks;
   row.ratio = row.payload_bytes > 0 ? bytes / row.payload_bytes : 0;

@@ -15,6 +15,8 @@ inline std::string_view as_text(Bytes bytes) noexcept {
 struct FloatFormat {
   std::size_t bytes = 0;  ///< 0: the array has no floats.
   long double (*read)(const std::byte* value) = nullptr;
+  DType sent_as = DType::float32;  ///< The library has no types of 8 bits, and none beyond 64.
+  bool is_complex = false;         ///< A number consists of two such floats.
   bool is_big_endian = false;
 };
 

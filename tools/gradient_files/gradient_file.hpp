@@ -5,15 +5,17 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "base/dtype.hpp"
 #include "base/function_ref.hpp"
 
 namespace gossamer::tools {
 
-/// One tensor of one rank, in row-major order.
+/// One tensor of one rank, in row-major order. Complex numbers are pairs, in a last dim.
 struct Gradient {
   std::string name;
   std::vector<std::size_t> dims;
   std::vector<float> values;
+  DType dtype = DType::float32;  ///< A training would send the values in this type.
 };
 
 struct GradientFile {

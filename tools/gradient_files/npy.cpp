@@ -39,15 +39,17 @@ std::vector<std::size_t> dims_in(std::string_view tuple) {
 void set_type(std::string_view descr, StoredArray& array) {
   const std::string_view type = descr.substr(std::min<std::size_t>(descr.size(), 1));
   const bool is_long = type == sentence("f", sizeof(long double));
-  array.format = float_format(type == "f2"   ? "F16"
-                              : type == "f4" ? "F32"
-                              : type == "f8" ? "F64"
-                              : is_long      ? "long double"
-                                             : "");
+  array.format = float_format(type == "f2"    ? "F16"
+                              : type == "f4"  ? "F32"
+                              : type == "f8"  ? "F64"
+                              : type == "c8"  ? "C64"
+                              : type == "c16" ? "C128"
+                              : is_long       ? "long double"
+                                              : "");
   array.format.is_big_endian = descr.starts_with('>');
   array.type = sentence("the type ", descr);
   if (type.starts_with('i') || type.starts_with('u')) array.type = "integers";
-  if (type.starts_with('c')) array.type = "complex numbers: save their real and imaginary parts";
+  if (type.starts_with('c')) array.type = "complex numbers of long doubles: save complex128";
   if (type.starts_with('O')) array.type = "Python's objects, such as a dict or a list: save those by numpy.savez";
   if (type.starts_with('V') || type == "f1") {
     array.type = "a type that NumPy does not name in a file, such as bfloat16: save float32";
@@ -71,7 +73,7 @@ void read_npy(const std::string& name, Bytes contents, GradientFile& file) {
     array.dims = dims_in(after_key(header, "shape"));
   }
   if (array.format.bytes > 0 && as_text(array.data).find("\x93NUMPY") != std::string_view::npos) {
-    std::size_t bytes = array.format.bytes;
+    std::size_t bytes = array.format.bytes * (array.format.is_complex ? 2 : 1);
     for (const std::size_t dim : array.dims) bytes *= dim;
     if (bytes < array.data.size()) fail(Status::argument, "has several arrays in a row: save them by numpy.savez");
   }

@@ -23,6 +23,11 @@ long double plain(const std::byte* bytes) noexcept {
   return stored<T>(bytes);
 }
 
+template <float (*kWiden)(std::uint16_t)>
+long double of_half(const std::byte* bytes) noexcept {
+  return kWiden(stored<std::uint16_t>(bytes));
+}
+
 /// The floats of 8 bits. In those without a negative zero, that code is the only NaN. The others have NaN and Inf in
 /// their highest codes.
 template <int kMantissaBits, int kBias, bool kHasNegativeZero>
@@ -39,7 +44,7 @@ long double of_eight_bits(const std::byte* bytes) noexcept {
 /// Returns the number of values, and throws unless the data have exactly these.
 std::size_t checked_count(const StoredArray& array) {
   const std::size_t most = array.data.size() / array.format.bytes;
-  std::size_t count = std::ranges::count(array.dims, 0) > 0 ? 0 : 1;
+  std::size_t count = std::ranges::count(array.dims, 0) > 0 ? 0 : array.format.is_complex ? 2 : 1;
   for (const std::size_t dim : array.dims) count = count == 0 || dim <= most / count ? count * dim : most + 1;
   if (count * array.format.bytes == array.data.size()) return count;
   fail(Status::corrupt, "'", array.name, "' has ", array.data.size(), " bytes, which are too ",
@@ -67,13 +72,14 @@ std::size_t column_major(std::size_t place, const std::vector<std::size_t>& dims
 }  // namespace
 
 FloatFormat float_format(std::string_view name) noexcept {
-  using Half = std::uint16_t;
-  constexpr std::array<std::pair<std::string_view, FloatFormat>, 9> kFormats = {{
-      {"long double", {sizeof(long double), plain<long double>}},
-      {"F64", {8, plain<double>}},
+  constexpr std::array<std::pair<std::string_view, FloatFormat>, 11> kFormats = {{
+      {"long double", {sizeof(long double), plain<long double>, DType::float64}},
+      {"F64", {8, plain<double>, DType::float64}},
+      {"C128", {8, plain<double>, DType::float64, true}},
+      {"C64", {4, plain<float>, DType::float32, true}},
       {"F32", {4, plain<float>}},
-      {"F16", {2, [](const std::byte* bytes) -> long double { return float16_to_float(stored<Half>(bytes)); }}},
-      {"BF16", {2, [](const std::byte* bytes) -> long double { return bfloat16_to_float(stored<Half>(bytes)); }}},
+      {"F16", {2, of_half<float16_to_float>, DType::float16}},
+      {"BF16", {2, of_half<bfloat16_to_float>, DType::bfloat16}},
       {"F8_E4M3", {1, of_eight_bits<3, 7, true>}},
       {"F8_E5M2", {1, of_eight_bits<2, 15, true>}},
       {"F8_E4M3FNUZ", {1, of_eight_bits<3, 8, false>}},
@@ -92,9 +98,12 @@ void add_array(const StoredArray& array, GradientFile& file) {
   const std::size_t count = checked_count(array);
   if (count == 0) return file.left_out.push_back(sentence("'", array.name, "' has no values"));
   Gradient& gradient = file.gradients.emplace_back(Gradient{array.name, array.dims, std::vector<float>(count)});
-  if (gradient.dims.empty()) gradient.dims = {1};
+  gradient.dtype = array.format.sent_as;
+  const std::size_t parts = array.format.is_complex ? 2 : 1;
+  if (array.format.is_complex || gradient.dims.empty()) gradient.dims.push_back(parts);
   for (std::size_t i = 0; i < count; ++i) {
-    gradient.values[i] = value_at(array, array.is_column_major ? column_major(i, array.dims) : i);
+    gradient.values[i] =
+        value_at(array, array.is_column_major ? column_major(i / parts, array.dims) * parts + i % parts : i);
   }
 }
 

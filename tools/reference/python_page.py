@@ -67,7 +67,8 @@ def fields(definition: Definition) -> Iterator[str]:
     rows = []
     for node in definition.node.body:
         if isinstance(node, (ast.Assign, ast.AnnAssign)) and not ast.unparse(node).startswith("_"):
-            comment = definition.module.lines[node.lineno - 1].partition("  # ")[2]
+            comments = definition.module.lines[node.lineno - 1].split("  # ")[1:]
+            comment = " ".join(each for each in comments if not each.startswith("type: ignore"))
             rows.append([f"`{ast.unparse(node)}`", markup.escaped(comment)])
     if any(comment for _, comment in rows):
         yield markup.table(["field", "meaning"], rows)

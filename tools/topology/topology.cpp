@@ -21,7 +21,7 @@ double payload_bytes(const TopologyOptions& options) {
   if (Spec::parse(options.codec).name == "identity") return 4 * static_cast<double>(options.count);
   CodecsOptions codecs;
   codecs.count = options.count;
-  return measure_codec(options.codec, normal_values(codecs), codecs).payload_bytes;
+  return measure_codec(options.codec, load_subjects(codecs), codecs).payload_bytes;
 }
 
 constexpr double kNever = std::numeric_limits<double>::infinity();

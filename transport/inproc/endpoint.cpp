@@ -30,6 +30,7 @@ class InprocEndpoint final : public Endpoint {
   void receive(int peer, std::uint64_t tag, MutableBytes buffer, Transfer& transfer) override;
   bool progress() override;
   void abandon(Transfer& transfer) noexcept override;
+  void announce_failure() noexcept override { mailbox_->close(rank_); }
   [[nodiscard]] int event_fd() const noexcept override { return mailbox_->event_fd(); }
   bool arm() override { return mailbox_->arm(); }
   [[nodiscard]] std::string describe() const override;

@@ -39,8 +39,8 @@ class Mailbox : public std::enable_shared_from_this<Mailbox> {
 
   /// From now on close() tells `follower`. False when this mailbox has closed already.
   bool follow(const std::shared_ptr<Mailbox>& follower);
-  /// Called when the endpoint of this mailbox's rank, `rank`, ends. Waiting sends to `rank` complete with status
-  /// `peer`, and so do the followers' receives from `rank`.
+  /// Called when the endpoint of this mailbox's rank, `rank`, fails or ends. Waiting sends to `rank` complete with
+  /// status `peer`, and so do the followers' receives from `rank`.
   void close(int rank);
 
  private:

@@ -8,8 +8,8 @@ with gossamer.Comm("codec=topk:ratio=0.01") as comm:  # under torchrun, mpirun o
 """
 
 from ._comparison.compare import compare_codecs
+from ._comparison.comparison import CodecFigures
 from ._comparison.table import CodecTable
-from ._comparison.trial import CodecFigures
 from ._core.communicator import Comm, Neighbours, ShardedTensor, Stats, Step, Tensor
 from ._core.errors import ArgumentError, Error, PeerError, Status, TimeoutError
 from ._core.library import library as _c_library

@@ -5,10 +5,14 @@ import ctypes
 import os
 import pathlib
 import runpy
+import tempfile
 import threading
+import time
+import traceback
 import unittest
 
 import numpy
+import torch
 
 import gossamer
 from gossamer import Status
@@ -49,7 +53,20 @@ def sums(ranks, codec, count, calls=1, dtype="float32", config="", transport="in
     return run_threads(ranks, body, f"node=off log=error {config}", transport)
 
 
-def errors_of(ranks, codec, calls=1):
+def log_of(ranks, body, config):
+    with tempfile.TemporaryFile() as log:
+        stderr = os.dup(2)
+        os.dup2(log.fileno(), 2)
+        try:
+            run_threads(ranks, body, f"node=off {config}")
+        finally:
+            os.dup2(stderr, 2)
+            os.close(stderr)
+        log.seek(0)
+        return log.read().decode()
+
+
+def errors_of(ranks, codec, calls=1, transport="tcp"):
     """No rank closes its communicator before all ranks have returned from their calls."""
     all_are_back = threading.Barrier(ranks, timeout=60)
 
@@ -64,7 +81,7 @@ def errors_of(ranks, codec, calls=1):
             all_are_back.wait()
         return None
 
-    return run_threads(ranks, body, "node=off log=error timeout=170", "tcp")
+    return run_threads(ranks, body, "node=off log=error timeout=170", transport)
 
 
 class TheExampleInC(unittest.TestCase):
@@ -143,6 +160,48 @@ class Registration(unittest.TestCase):
             with self.assertRaisesRegex(gossamer.ArgumentError, "is no name for a codec"):
                 gossamer.register_codec(name, as_halves, from_halves)
 
+    def test_serves_later_calls_without_a_tensor_and_earlier_tensors_warn(self):
+        def register(kind):
+            gossamer.register_codec("again", lambda x, _: x.astype(kind), lambda x, _: numpy.frombuffer(x, kind))
+
+        def body(comm):
+            quarters = numpy.full(4096, 0.25, "float32")
+            tensor = comm.tensor("t", quarters, codec="again:ef=off")
+            self.assertEqual(comm.allreduce(quarters.copy(), codec="again")[0], 0)
+            if comm.rank == 0:
+                register("float16")
+            comm.barrier()
+            self.assertEqual(comm.allreduce(quarters.copy(), codec="again")[0], 0.5)
+            self.assertEqual(tensor.allreduce(quarters)[0], 0)
+
+        register("int8")
+        self.assertEqual(log_of(2, body, "").count("codec again has been registered again"), 1)
+
+    def test_runs_one_function_at_a_time_unless_more_are_allowed(self):
+        inside, counts, both = [], set(), threading.Barrier(2, timeout=60)
+
+        def counting(values, chunk):
+            inside.append(None)
+            time.sleep(0.01)
+            counts.add(len(inside))
+            inside.pop()
+            return as_halves(values, chunk)
+
+        gossamer.register_codec("counting", counting, from_halves)
+        sums(4, "counting", 5000)
+        self.assertEqual(counts, {1})
+        gossamer.register_codec("meeting", lambda *given: (both.wait(), as_halves(*given))[1], from_halves, thread_safe=True)
+        sums(2, "meeting", 5000)
+
+    def test_takes_functions_that_return_bfloat16(self):
+        gossamer.register_codec(
+            "of_torch",
+            lambda values, _: torch.from_numpy(values).bfloat16(),
+            lambda payload, _: torch.frombuffer(bytearray(payload), dtype=torch.bfloat16),
+        )
+        how = 1009, 1, "float32", "message_kib=4"
+        self.assertTrue(sums(3, "of_torch:ef=off", *how) == sums(3, "bf16", *how))
+
     def test_tells_the_functions_of_their_chunk(self):
         chunks = []
         gossamer.register_codec("seeing", lambda x, chunk: chunks.append(chunk) or as_halves(x, chunk), from_halves)
@@ -166,6 +225,56 @@ class AStrangersCodec(unittest.TestCase):
             gossamer.register_codec("failing", **{"encode": as_halves, "decode": from_halves, role: failing})
             for error in errors_of(4, "failing"):
                 self.assertIn(f"codec failing has failed in {role}: KeyError: 'no table for this shape'", str(error))
+
+    def test_keeps_its_traceback_and_ends_the_calls_of_other_threads_at_once(self):
+        causes = [KeyError("one rank's")]
+
+        def failing(*arguments):
+            if causes:
+                raise causes.pop()
+            return as_halves(*arguments)
+
+        gossamer.register_codec("failing", failing, from_halves)
+        errors = errors_of(4, "failing", transport="inproc")
+        self.assertEqual(sorted(each.status for each in errors), [Status.ARGUMENT] + 3 * [Status.PEER])
+        cause = min(errors, key=lambda each: each.status).__cause__
+        self.assertIn("failing", [each.name for each in traceback.extract_tb(cause.__traceback__)])
+
+    def test_is_named_once_if_its_payloads_travel_raw(self):
+        def body(comm):
+            tensor = comm.tensor("t", normal(0, 5000))
+            for _ in range(20):
+                tensor.allreduce(normal(comm.rank, 5000))
+
+        gossamer.register_codec("wide", lambda values, _: values.astype("float64"), lambda *_: 1 / 0)
+        self.assertEqual(log_of(2, body, "codec=wide").count("most payloads of codec wide are longer"), 1)
+        self.assertNotIn("ternary", log_of(2, body, "codec=ternary"))
+
+    def test_is_named_early_wherever_its_residual_grows(self):
+        def sum_up(comm):
+            tensor = comm.tensor("t", shape=(64, 64))
+            return lambda values: tensor.allreduce(values)
+
+        def take_outer_steps(comm):
+            model = normal(0, (64, 64))
+            tensor = comm.tensor("t", model)
+            tensor.mix(model)
+            return lambda values: tensor.mix(numpy.add(model, values, out=model))
+
+        def reduce_shards(comm):
+            tensor = comm.sharded_tensor("t", normal(0, (64, 64)), rows=32)
+            return lambda values: tensor.reduce_scatter(values, values[:32].copy(), "mean")
+
+        for make, config in (sum_up, ""), (take_outer_steps, "mixing=mean outer=adaptive"), (reduce_shards, ""):
+
+            def body(comm, make=make):
+                call = make(comm)
+                for step in range(8):
+                    call(normal(10 * step + comm.rank, (64, 64)))
+
+            gossamer.register_codec("overshooting", lambda x, _: 2.5 * x, lambda x, _: numpy.frombuffer(x, "float32"))
+            log = log_of(2, body, f"codec=overshooting {config}")
+            self.assertIn("codec overshooting lets the residual grow fast", log, make.__name__)
 
     def test_is_told_of_wrong_results(self):
         for encode, decode, words in [

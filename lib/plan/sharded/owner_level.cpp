@@ -189,6 +189,7 @@ Task OwnerLevel::reduce_scatter(Values values, float scale, std::byte* shard, Co
       std::ranges::fill(chunk, 0.0F);  // Codecs take only finite values.
       finite = false;
     };
+    if (has_feedback && message == 0) stream.note_feedback(compression.context);
     const Bytes payload = encode({stream, outgoing_[row], has_feedback}, message, compression.context, slot, load);
     if (has_feedback) stream.add(-1, part_of(outgoing_[row], stream, message));
     return payload;
@@ -288,6 +289,7 @@ Task OwnerLevel::all_gather(Values values, Once once) {
     if (row > 0) return payload;
     PayloadStream& stream = *once.streams.front();
     const Stopwatch watch(call_.time.encode);
+    if (message == 0 && !once.dropped.empty()) stream.note_feedback(once.context);
     if (message == 0) stream.begin(shard_of(0), once.context);
     payload = stream.encode(message, slot);
     if (!once.dropped.empty()) {

@@ -61,6 +61,7 @@ Task StepwiseSum::sum_floats(Call& call, std::span<float> tensor, float mean, Su
   {
     const Stopwatch watch(call.time.encode);
     state_.codec().stepwise()->condition(chunk, context.step);  // the first plan's codec has the momentum for all plans
+    if (!residual.empty()) codec().note_feedback(context.step);
     if (SendsLargest* const sender = largest_known_ ? codec().sends_largest() : nullptr) {
       add_residual(largest_.values(), {}, mean);
       sender->take_largest(largest_.indices(), largest_.values());

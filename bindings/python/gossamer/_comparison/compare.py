@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import itertools
 import sys
@@ -13,14 +14,16 @@ from .._core import own_codecs
 from .._core.errors import c_text, check, refuse
 from .._core.library import library
 from .._core.news import write_line
-from .gradients import steps_of
+from .comparison import Comparison
+from .gradients import arrays_of, steps_of
 from .table import CodecTable
-from .trial import MIN_COMPRESS, Trial
+
+_OF_THE_GUIDE = "identity", "bf16", "int8", "int4", "powersgd", "topk", "efsign"
 
 
 def _all_codecs() -> list[str]:
     built_in = itertools.takewhile(bool, map(library.goss_codec_name, itertools.count()))
-    return [*(name.decode() for name in built_in), *own_codecs.registered]
+    return list(dict.fromkeys([*_OF_THE_GUIDE, *own_codecs.registered, *(name.decode() for name in built_in)]))
 
 
 def _expect_known(codec: str) -> None:
@@ -44,29 +47,44 @@ class _Progress:
 
 
 def compare_codecs(
-    gradients: Any, codecs: Optional[Iterable[str]] = None, *, ranks: int = 8, calls: int = 16
+    gradients: Any,
+    codecs: Optional[Iterable[str]] = None,
+    *,
+    ranks: int = 8,
+    calls: int = 16,
+    sample: Optional[int] = None,
 ) -> CodecTable:
-    """Averages a model's gradients by each codec, on a ring of threads, and returns a `CodecTable` (docs/codecs.md).
-    The call needs NumPy, and shows its progress on stderr.
+    """Averages a model's gradients by each codec, on a ring of threads, and returns a `CodecTable`
+    (docs/reference/details/codecs.md). The call shows its progress on stderr.
 
-    gradients: a module after `backward()`, a dict or a list of arrays, or one array. For several steps, pass a list of
-    dicts or lists. The ranks take the steps in turn.
+    gradients: a function that returns the gradient of a fresh batch, and that is called `ranks` x `calls` times. A
+    gradient is a module after `backward()`, a dict or a list of arrays, or one array. You may also pass one gradient,
+    or a list or an iterator of gradients. The table then says what it leaves out.
     codecs: their specs. None stands for all codecs with their defaults, also those of `register_codec`.
-    ranks: the size of the ring. Each rank needs memory for about three copies of the gradients.
+    ranks: the size of the ring.
     calls: so many all-reduces show what error feedback does.
+    sample: so many values of each gradient are compared. None stands for 1.3 million on eight ranks. Time and
+    memory grow with this number, up to the model's size.
     """
     if not (isinstance(ranks, int) and 2 <= ranks <= 256):
         refuse(f"ranks is {ranks!r}: take 2 to 256. For more ranks, see the command gossamer simulate")
-    if not (isinstance(calls, int) and calls >= 2):
+    if not (isinstance(calls, int) and 2 <= calls < 2**31):
         refuse(f"calls is {calls!r}: take 2 or more")
+    if not (sample is None or (isinstance(sample, int) and 0 < sample < 2**64)):
+        refuse(f"sample is {sample!r}: take a number of values, such as 10_000_000")
     specs = _all_codecs() if codecs is None else [codecs] if isinstance(codecs, str) else list(codecs)
     for spec in specs:
         _expect_known(spec)
-    steps, progress, rows = steps_of(gradients), _Progress(), []
-    if all(each.size < MIN_COMPRESS for each in steps[0].values()):
-        refuse(f"no array has {MIN_COMPRESS} values, and smaller arrays travel uncompressed: join the arrays into one")
-    for number, spec in enumerate(specs, 1):
-        title = f"codec {number} of {len(specs)}, {spec}"
-        rows.append(Trial(spec, steps, ranks).run(calls, lambda call: progress.show(f"{title}: call {call + 1}")))
+    steps, progress, rows = steps_of(gradients, ranks * calls), _Progress(), []
+    with contextlib.closing(Comparison(ranks, calls, steps.most, sample or 0)) as comparison:
+        for number, step in enumerate(steps.each, 1):
+            progress.show(f"gradient {number} of {steps.most}")
+            comparison.add(list(arrays_of(step)))
+        for number, spec in enumerate(specs, 1):
+            title = f"codec {number} of {len(specs)}, {spec}"
+            rows.append(comparison.run(spec, lambda call: progress.show(f"{title}: call {call + 1}")))
     progress.show("")
-    return CodecTable(rows, ranks)
+    table = CodecTable(rows, ranks, notes=filter(None, [steps.note, *comparison.notes]))
+    if codecs is None:
+        table.sort(key=lambda row: (row.codec not in _OF_THE_GUIDE, row.codec not in table.own))
+    return table

@@ -1,74 +1,126 @@
-"""Takes gradients in the forms in which programs have them, and spreads them over ranks."""
+"""Takes gradients in the forms in which programs have them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+import itertools
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, NamedTuple, Optional
 
 from .._core.errors import kind_of, refuse
+from .._training.tensors import SMALL
 
-Step = dict[str, Any]  # NumPy's arrays of float32, by their names
+_TYPES = "float32", "float64", "float16", "bfloat16"  # in the order of goss_dtype
+
+
+class Array(NamedTuple):
+    """One array of a gradient, in real numbers and in row-major order. Complex numbers are pairs in a last dim."""
+
+    name: str
+    dtype: int
+    shape: tuple[int, ...]
+    address: Optional[int]  # None stands for zeros.
+    owner: object  # It keeps the memory alive.
+    is_exact: bool = False
+
+
+class Steps(NamedTuple):
+    """The gradients that a program has given."""
+
+    each: Iterable[Any]  # A step is valid only until the next step is taken.
+    most: int
+    note: str = ""
 
 
 def _is_array(each: object) -> bool:
     return hasattr(each, "shape") and hasattr(each, "dtype")
 
 
-def _named(step: Any) -> Iterator[tuple[str, Any]]:
-    if hasattr(step, "named_parameters"):
-        yield from ((name, each.grad) for name, each in step.named_parameters())
-    elif isinstance(step, Mapping):
-        for name, each in step.items():
-            yield from ((f"{name}.{inner}".rstrip("."), array) for inner, array in _named(each))
-    elif step is None or _is_array(step):
-        yield "", step
-    elif isinstance(step, (list, tuple)):
-        yield from _named(dict(enumerate(step)))
+def _is_module(each: object) -> bool:
+    return hasattr(each, "named_parameters")
+
+
+def _of_torch(name: str, tensor: Any) -> Array:
+    import torch
+
+    values = tensor.detach().to_dense().cpu().resolve_conj().resolve_neg()
+    values = torch.view_as_real(values) if values.is_complex() else values
+    kind = str(values.dtype).removeprefix("torch.")
+    values = (values if kind in _TYPES else values.float()).contiguous()
+    return Array(name, _TYPES.index(kind) if kind in _TYPES else 0, tuple(values.shape), values.data_ptr(), values)
+
+
+def _of_numpy(name: str, array: Any) -> Array:
+    import numpy
+
+    values = numpy.asarray(array)
+    if values.dtype.kind == "c":
+        values = numpy.stack([values.real, values.imag], axis=-1)
+    kind = values.dtype.name if values.dtype.name in _TYPES else "float64" if values.itemsize > 8 else "float32"
+    values = numpy.require(values, values.dtype if kind == "bfloat16" else kind, "CA")
+    return Array(name, _TYPES.index(kind), values.shape, values.ctypes.data, values)
+
+
+def _array_of(name: str, array: Any) -> Array:
+    if getattr(array, "requires_grad", False) and getattr(array, "grad", None) is not None:
+        refuse(f"'{name}' is a parameter, and not a gradient: pass the module, or the parameter's .grad")
+    kind = str(getattr(array.dtype, "name", array.dtype))
+    if "float" not in kind and "complex" not in kind:
+        refuse(f"'{name}' has {array.dtype}: gradients are floats")
+    return _of_torch(name, array) if hasattr(array, "detach") else _of_numpy(name, array)
+
+
+def _of_parameter(name: str, parameter: Any) -> Array:
+    """As under the hook, a small parameter travels uncompressed, and an unused parameter as zeros."""
+    if parameter.grad is None:
+        array = _of_torch(name, parameter)._replace(address=None, owner=None)
     else:
+        array = _of_torch(name, parameter.grad)
+    return array._replace(is_exact=parameter.numel() < SMALL)
+
+
+def arrays_of(step: Any, path: str = "") -> Iterator[Array]:
+    """The arrays of one step. None stands for an array without a gradient."""
+    if _is_module(step):
+        trained = (each for each in step.named_parameters(path) if each[1].requires_grad or each[1].grad is not None)
+        yield from itertools.starmap(_of_parameter, trained)
+    elif _is_array(step):
+        yield _array_of(path or "array", step)
+    elif isinstance(step, (Mapping, list, tuple)):
+        for name, each in step.items() if isinstance(step, Mapping) else enumerate(step):
+            yield from arrays_of(each, f"{path}.{name}" if path else str(name))
+    elif step is not None:
         refuse(f"a gradient is {kind_of(step)}: pass a module after backward(), or a dict or a list of arrays")
 
 
-def _floats(name: str, array: Any) -> Any:
-    import numpy
-
-    if getattr(array, "requires_grad", False) and getattr(array, "grad", None) is not None:
-        refuse(f"'{name}' is a parameter, and not a gradient: pass the module, or the parameter's .grad")
-    if "float" not in str(array.dtype):
-        refuse(f"'{name}' has {array.dtype}: gradients are real floats")
-    if hasattr(array, "detach"):
-        array = array.detach().to_dense().float().cpu().numpy()
-    values = numpy.array(array, numpy.float32, order="C", ndmin=1)
-    if not numpy.isfinite(values).all():
-        refuse(f"'{name}' has NaN or Inf, or a value beyond float32: take the gradients of another step")
-    return values
+def _are_layers(items: list[Any]) -> bool:
+    """Whether these lists cannot be steps of one model, since they have other shapes in the same place."""
+    if not all(isinstance(item, (list, tuple)) for item in items):
+        return False
+    places = itertools.zip_longest(*items)
+    return any(len({tuple(each.shape) for each in place if _is_array(each)}) > 1 for place in places)
 
 
-def _step_of(given: Any) -> Step:
-    present = [(name, each) for name, each in _named(given) if each is not None and 0 not in each.shape]
-    return {name or "array": _floats(name, each) for name, each in present}
+def steps_of(gradients: Any, wanted: int) -> Steps:
+    """A function is called `wanted` times. A list or an iterator of dicts, lists or modules has several steps.
+    Everything else is one step."""
+    if callable(gradients) and not _is_module(gradients):
+        return Steps((_made_by(gradients) for _ in range(wanted)), wanted)
+    if isinstance(gradients, Iterator):
+        first = list(itertools.islice(gradients, 1))
+        if first and first[0] is not None and not _is_array(first[0]):
+            return Steps(itertools.islice(itertools.chain(first, gradients), wanted), wanted)
+        gradients = [*first, *gradients]
+    if not isinstance(gradients, (list, tuple)):
+        return Steps([gradients], 1)
+    if any(each is None or _is_array(each) for each in gradients) or _are_layers(list(gradients)):
+        return Steps([gradients], 1)
+    may_be_layers = len(gradients) > 1 and all(isinstance(each, tuple) for each in gradients)
+    note = f"The {len(gradients)} tuples count as steps. If they are the layers of one step, put their list into a list."
+    return Steps(gradients[:wanted], len(gradients), note if may_be_layers else "")
 
 
-def steps_of(gradients: Any) -> list[Step]:
-    """A list of dicts, lists or modules has several steps. Everything else is one step."""
-    given = list(gradients) if isinstance(gradients, Iterator) else gradients
-    is_one_step = not isinstance(given, (list, tuple)) or any(each is None or _is_array(each) for each in given)
-    steps = [_step_of(each) for each in ([given] if is_one_step else given)]
-    if not steps or not steps[0]:
-        refuse("there are no gradients: call backward() first, and do not call zero_grad() before the comparison")
-    shapes = [{name: each.shape for name, each in step.items()} for step in steps]
-    for number, theirs in enumerate(shapes):
-        if theirs != shapes[0]:
-            name = min(theirs.items() ^ shapes[0].items())[0]
-            refuse(f"step {number} differs from step 0 in '{name}': all steps need the same names and shapes")
-    if not any(each.any() for step in steps for each in step.values()):
-        refuse("all gradients are 0: take them after backward(), and before zero_grad()")
-    return steps
-
-
-def gradients_of(steps: list[Step], call: int, rank: int, ranks: int) -> Step:
-    """Returns new arrays. The ranks take the steps in turn. Equal gradients on two ranks would flatter sparse codecs,
-    so a rank that repeats the step of an earlier rank shifts its rows."""
-    import numpy
-
-    step, repeat, repeats = steps[(call + rank) % len(steps)], rank // len(steps), -(-ranks // len(steps))
-    return {name: numpy.roll(each, repeat * len(each) // repeats, axis=0) for name, each in step.items()}
+def _made_by(function: Any) -> Any:
+    step = function()
+    if step is None:
+        refuse("the function has returned None: return the module after backward(), or a dict or a list of arrays")
+    return list(step) if isinstance(step, Iterator) else step

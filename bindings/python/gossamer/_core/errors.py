@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import builtins
+import collections
 import enum
 from collections.abc import Sequence
-from typing import Any, Callable, NoReturn
+from typing import Any, Callable, NoReturn, Optional
 
 from .library import library
 from .signals import interruptions, raise_interruption
+
+_causes: collections.deque[tuple[str, BaseException]] = collections.deque(maxlen=8)  # Ranks may be threads.
 
 
 class Status(enum.IntEnum):
@@ -74,6 +77,16 @@ def kind_of(value: object) -> str:
     return "None" if value is None else f"of type {type(value).__name__}"
 
 
+def keep_cause(words: str, error: BaseException) -> None:
+    """For a callback, which can give the library only the words of its exception."""
+    _causes.append((words, error))
+
+
+def cause_of(text: str) -> Optional[BaseException]:
+    """The exception of the callback whose words are in the library's text."""
+    return next((error for words, error in reversed(_causes.copy()) if words in text), None)
+
+
 def check(status: int, failed_ranks: Callable[[], Sequence[int]] = tuple) -> None:
     """Raises the exception for a status other than OK."""
     if interruptions:  # Within a step an interrupted call returns OK.
@@ -89,5 +102,7 @@ def check(status: int, failed_ranks: Callable[[], Sequence[int]] = tuple) -> Non
     if kind is Status.TIMEOUT:
         raise TimeoutError(kind, text)
     if kind is Status.ARGUMENT:
+        if (cause := cause_of(text)) is not None:
+            raise ArgumentError(kind, text) from cause
         raise ArgumentError(kind, text)
     raise Error(kind, text)

@@ -140,9 +140,17 @@ goss_status goss_codec_apply(const char* codec, const float* in, float* out, int
                              uint64_t seed, size_t* payload_bytes);
 goss_status goss_codec_register(const goss_codec* codec);
 void goss_codec_unregister(const char* name);
+goss_status goss_comparison_create(int ranks, int calls, size_t gradients, size_t sample,
+                                   goss_comparison** comparison);
+goss_status goss_comparison_add(goss_comparison* comparison, int count, const goss_tensor_descriptor* arrays,
+                                const void* const* data);
+goss_status goss_comparison_run(goss_comparison* comparison, const char* codec, int (*goes_on)(int call),
+                                goss_codec_figures* figures);
+void goss_comparison_destroy(goss_comparison* comparison);
 """
 
 AllGather = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_size_t)
+GoesOn = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_int)
 Interrupt = ctypes.CFUNCTYPE(ctypes.c_int)
 Notify = ctypes.CFUNCTYPE(None, ctypes.c_void_p, ctypes.c_int)
 
@@ -256,6 +264,23 @@ class Codec(ctypes.Structure):
     ]
 
 
+class Figures(ctypes.Structure):
+    """goss_codec_figures"""
+
+    _fields_ = [
+        ("struct_size", ctypes.c_size_t),
+        ("bytes", ctypes.c_double),
+        ("ratio", ctypes.c_double),
+        ("error", ctypes.c_double),
+        ("lasting_error", ctypes.c_double),
+        ("residual_size", ctypes.c_double),
+        ("speed", ctypes.c_double),
+        ("residual", ctypes.c_char_p),
+        ("failure", ctypes.c_char_p),
+        ("notes", ctypes.c_char_p),
+    ]
+
+
 def functions(declarations: str) -> dict[str, tuple[str, list[str]]]:
     """From a function's name to the types of its result and of its parameters, as C declares them."""
     found = {}
@@ -264,7 +289,7 @@ def functions(declarations: str) -> dict[str, tuple[str, list[str]]]:
         if match is None:
             continue
         result, name, parameters = match.groups()
-        parameters = re.sub(r"void \(\*\w+\)\([^)]*\)", "void* function", parameters)
+        parameters = re.sub(r"(void|int) \(\*\w+\)\([^)]*\)", "void* function", parameters)
         types = [re.sub(r" ?\w+$", "", parameter.strip()) for parameter in parameters.split(",")]
         found[name] = (result, [] if parameters == "void" else types)
     return found

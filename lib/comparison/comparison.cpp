@@ -181,8 +181,9 @@ void Comparison::probe_bytes(const std::string& codec, CodecFigures& figures) co
   if (is_same && std::ranges::none_of(sample_.arrays(), merges_only_later)) figures.bytes = of_gradients;
 }
 
-/// A low-rank codec sends other bytes for an array than for its tiles. So the predicted bytes of all arrays are
-/// corrected by how far the prediction was off for the tiles. Without sampling, that gives exactly the measured bytes.
+/// A low-rank codec sends other bytes for an array than for its tiles. So an array's predicted bytes are corrected by
+/// how far the prediction was off for the tiles of all arrays of its shape, or else for all tiles. Without sampling,
+/// that gives exactly the measured bytes.
 double Comparison::bytes_of_model(const std::string& codec, const Trial& trial, int trial_ranks) const {
   std::map<std::tuple<DType, std::vector<std::size_t>, int>, double> known;
   const auto predicted = [&](const Shape& shape, int ranks) {
@@ -190,13 +191,26 @@ double Comparison::bytes_of_model(const std::string& codec, const Trial& trial, 
     if (is_new) entry->second = plan_of(codec, shape, ranks).bytes;
     return entry->second;
   };
-  double of_tiles = 0;
-  for (const Tile* const tile : trial.tiles()) of_tiles += tile->weight * predicted(tile->shape, trial_ranks);
-  const double correction = of_tiles > 0 ? trial.bytes() / of_tiles : 1;
+  struct Correction {
+    double measured = 0;
+    double predicted = 0;
+  };
+  Correction of_all;
+  std::map<std::vector<std::size_t>, Correction> of_shapes;
+  for (std::size_t i = 0; i < trial.tiles().size(); ++i) {
+    const Tile& tile = *trial.tiles()[i];
+    for (Correction* const each : {&of_all, &of_shapes[sample_.arrays()[tile.array].shape.dims]}) {
+      each->measured += tile.weight * trial.bytes(i);
+      each->predicted += tile.weight * predicted(tile.shape, trial_ranks);
+    }
+  }
   double bytes = 0;
   for (const GradientSample::Array& array : sample_.arrays()) {
-    bytes += array.is_exact ? bytes_in_ring(array.shape, options_.ranks)
-                            : correction * predicted(array.shape, options_.ranks);
+    const auto own = of_shapes.find(array.shape.dims);
+    const Correction& correction = own == of_shapes.end() ? of_all : own->second;
+    const double factor = correction.predicted > 0 ? correction.measured / correction.predicted : 1;
+    bytes +=
+        array.is_exact ? bytes_in_ring(array.shape, options_.ranks) : factor * predicted(array.shape, options_.ranks);
   }
   return bytes;
 }

@@ -111,12 +111,6 @@ void Trial::compare(const Tile& tile, Bytes result, Sums& sums) {
   }
 }
 
-double Trial::bytes() const noexcept {
-  double sum = 0;
-  for (std::size_t i = 0; i < sent_.size(); ++i) sum += sent_[i]->weight * ring_.bytes_sent(i);
-  return sum / static_cast<double>(calls_);
-}
-
 double Trial::error() const noexcept {
   return root_of(missed_squares_, exact_squares_);
 }

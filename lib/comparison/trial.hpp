@@ -27,8 +27,10 @@ class Trial {
 
   /// These tiles go through the codec.
   [[nodiscard]] const std::vector<const GradientSample::Tile*>& tiles() const noexcept { return sent_; }
-  /// What a rank sends for these tiles in a call, on average.
-  [[nodiscard]] double bytes() const noexcept;
+  /// What a rank sends for one of these tiles in a call, on average.
+  [[nodiscard]] double bytes(std::size_t tile) const noexcept {
+    return ring_.bytes_sent(tile) / static_cast<double>(calls_);
+  }
   [[nodiscard]] double error() const noexcept;
   /// The error of the sum of all calls.
   [[nodiscard]] double lasting_error() const noexcept;

@@ -32,6 +32,7 @@
 #   periods      outer steps with every=1 to every=100
 #   pool         trainings with and without a pool
 #   ratios       the bytes and errors of all codecs
+#   comparison   the time and the accuracy of compare_codecs on MiniLM
 #   gossip       a classifier that trains by gossip
 #   race         the time to an error under the hook, outer steps and gossip, in three settings
 #   picture      the error of a training over its seconds, on three networks
@@ -46,7 +47,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 usual=(machine rates local loopback backend alloc hosts calls priorities small deal own ddp far threads memory footprint
   exchange late straggler scale)
-long=(topologies gradients outer real ranks periods pool ratios gossip race picture gpu unequal churn
+long=(topologies gradients outer real ranks periods pool ratios comparison gossip race picture gpu unequal churn
   simulator homes)
 case ${1:-} in --help|-h) usage; exit ;; esac
 [ $# -gt 0 ] || set -- "${usual[@]}"
@@ -110,6 +111,7 @@ for part in "$@"; do
     outer) build release; torch_python tests/convergence/compare.py ;;
     real) "$figures/real_models.sh" ;;
     ranks|periods|pool) "$figures/ranks_table.sh" "$part" ;;
+    comparison) "$figures/real_models.sh" --comparison ;;
     ratios) "$figures/codec_table.sh" ;;
     gossip) "$figures/convergence_tables.sh" gossip ;;
     picture) "$figures/picture_links.sh" ;;

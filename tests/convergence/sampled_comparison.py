@@ -14,7 +14,7 @@ from real.tasks import Topics
 import gossamer
 
 RANKS = 8
-CODECS = "bf16", "int8", "int4", "powersgd", "topk", "efsign"
+CODECS = "bf16", "int8", "int4", "powersgd", "topk", "efsign", "qsgd"
 
 
 def gradients() -> list[dict[str, torch.Tensor]]:

@@ -935,7 +935,8 @@ typedef struct goss_codec {
 
 /* Adds a codec to this process. A spec can then name the codec, with the keys ef= (on by default), dense_calls= and
  * reduce=. All ranks must register the codec before they use it. A second codec of the same name serves the later
- * tensors. The library copies `codec` and its texts. Local and thread-safe.
+ * tensors, and all later calls without a tensor. Earlier tensors keep their codec, and warn of that. The library copies
+ * `codec` and its texts. Local and thread-safe.
  *
  * These errors of later calls end the communicator: MISMATCH (a rank has another version, or decodes a payload to other
  * values) and ARGUMENT (a callback has failed or has decoded NaN, or the residual explodes).
@@ -1115,6 +1116,51 @@ GOSS_API void goss_set_interrupt(goss_interrupt is_asked);
 /* Names a folder with UCX's libraries, for a process that finds no other UCX. Bindings for other languages use this for
  * a UCX in a package of their language. Loads nothing, and has no effect once a communicator has looked for UCX. */
 GOSS_API goss_status goss_set_ucx_fallback(const char* folder);
+
+/* Compares codecs on a model's gradients, as Python's compare_codecs does (docs/reference/details/codecs.md). It needs
+ * no communicator, since its ranks are threads. One thread at a time may use a comparison. */
+typedef struct goss_comparison goss_comparison;
+
+/* What a comparison has found of one codec. A figure that is left out is NaN. Errors are relative, in the L2 norm. The
+ * texts stay valid until the next call on the comparison. */
+typedef struct goss_codec_figures {
+  size_t struct_size;   /* the caller sets it to sizeof(goss_codec_figures): later versions only append */
+  double bytes;         /* that a rank sends in a call */
+  double ratio;         /* an uncompressed ring sends so many times more */
+  double error;         /* of a single call's mean */
+  double lasting_error; /* of the sum of all calls' means */
+  double residual_size; /* the norm of the last residual, over that of a gradient */
+  double speed;         /* the GB that one core encodes and decodes in a second */
+  const char* residual; /* "none", "bounded", "grows" or "explodes" */
+  const char* failure;  /* why the codec has no figures; otherwise empty */
+  const char* notes;    /* lines about all figures so far, such as what they leave out */
+} goss_codec_figures;
+
+/* Makes a comparison for `calls` all-reduces on a ring of `ranks`, which can use ranks x calls gradients. The caller
+ * will add at most `gradients`. The comparison keeps about `sample` values of each; with 0 it chooses that number.
+ *
+ * Errors: ARGUMENT (`ranks` or `calls` is below 2). */
+GOSS_API goss_status goss_comparison_create(int ranks, int calls, size_t gradients, size_t sample,
+                                            goss_comparison** comparison);
+
+/* Copies what it needs of one step's gradient, which consists of `count` arrays in host memory. data[i] has the values
+ * of arrays[i], or is NULL for zeros. An array's codec is "identity" if the training never compresses the array, and
+ * otherwise NULL. Arrays go by their names, and count as zeros in steps that lack them.
+ *
+ * Errors: ARGUMENT (an array has NaN or Inf, or another shape than before), MEMORY. */
+GOSS_API goss_status goss_comparison_add(goss_comparison* comparison, int count, const goss_tensor_descriptor* arrays,
+                                         const void* const* data);
+
+/* Averages the gradients by one codec, and fills *figures. Unless `goes_on` is NULL, the calling thread passes it the
+ * number of each call that begins, and ends the work if it returns 0.
+ *
+ * Errors: ARGUMENT (the codec is unknown, or the gradients are 0 or too small to be compressed), PEER (by `goes_on`, or
+ * by goss_set_interrupt). */
+GOSS_API goss_status goss_comparison_run(goss_comparison* comparison, const char* codec, int (*goes_on)(int call),
+                                         goss_codec_figures* figures);
+
+/* Frees the comparison. NULL is allowed. */
+GOSS_API void goss_comparison_destroy(goss_comparison* comparison);
 
 #ifdef __cplusplus
 }

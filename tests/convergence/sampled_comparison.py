@@ -35,10 +35,11 @@ def main() -> None:
     steps = gradients()
     memory, start = peak_mib(), time.monotonic()
     sampled = {row.codec: row for row in gossamer.compare_codecs(steps, ranks=RANKS)}
-    print(f"{len(sampled)} codecs: {time.monotonic() - start:.0f} s, and {peak_mib() - memory:.0f} MiB more at the peak")
+    print(f"{len(sampled)} codecs: {time.monotonic() - start:.0f} s, and {peak_mib() - memory:.0f} MiB more")
     for row in gossamer.compare_codecs(steps, CODECS, ranks=RANKS, sample=10**9):
         columns = "bytes", "error", "lasting_error"
-        print(row.codec, *(f"{each} {getattr(sampled[row.codec], each) / getattr(row, each) - 1:+.1%}" for each in columns))
+        deviations = {each: getattr(sampled[row.codec], each) / getattr(row, each) - 1 for each in columns}
+        print(row.codec, *(f"{column} {deviation:+.1%}" for column, deviation in deviations.items()))
 
 
 if __name__ == "__main__":

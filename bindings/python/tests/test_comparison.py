@@ -106,7 +106,8 @@ class Figures(unittest.TestCase):
 
         given, how = [gradient() for _ in range(6)], {"ranks": 2, "calls": 3}
         codecs = "int8", "int4", "powersgd", "topk", "efsign"
-        whole, sampled = by_codec(given, codecs, sample=10**9, **how), compare_codecs(given, codecs, sample=2 << 20, **how)
+        whole = by_codec(given, codecs, sample=10**9, **how)
+        sampled = compare_codecs(given, codecs, sample=2 << 20, **how)
         self.assertRegex(sampled.notes[0], r"estimates from \d+ % of the values")
         for row in sampled:
             for column in "bytes", "error", "lasting_error":
@@ -123,8 +124,8 @@ class Figures(unittest.TestCase):
             printed = json.loads(subprocess.check_output(words))["codecs"]
         rows = by_codec(given, ["threshold", "int4"], ranks=3)
         for each in printed:
-            row = rows[each["spec"]]
-            numpy.testing.assert_allclose([each["ring_ratio"], each["lasting_error"]], [row.ratio, row.lasting_error], 1e-5)
+            row, figures = rows[each["spec"]], [each["ring_ratio"], each["lasting_error"]]
+            numpy.testing.assert_allclose(figures, [row.ratio, row.lasting_error], rtol=1e-5)
 
 
 HOOK = """
@@ -227,7 +228,8 @@ class Gradients(unittest.TestCase):
         weight, bias = steps(1)[0]["weight"], numpy.ones(128, "float32")
         row = compare_codecs([(weight, bias), (weight.T, bias)], "identity", ranks=2, calls=2)[0]
         self.assertGreater(row.bytes, 2 * weight.nbytes)
-        self.assertIn("2 tuples count as steps", str(compare_codecs([(weight, bias), (-weight, bias)], "int8", calls=2)))
+        table = compare_codecs([(weight, bias), (-weight, bias)], "int8", calls=2)
+        self.assertIn("2 tuples count as steps", str(table))
 
     def test_that_cannot_be_compared_are_refused_with_the_cause(self):
         ones = numpy.ones(5)

@@ -187,10 +187,14 @@ class Registration(unittest.TestCase):
             inside.pop()
             return as_halves(values, chunk)
 
+        def meeting(values, chunk):
+            both.wait()
+            return as_halves(values, chunk)
+
         gossamer.register_codec("counting", counting, from_halves)
         sums(4, "counting", 5000)
         self.assertEqual(counts, {1})
-        gossamer.register_codec("meeting", lambda *given: (both.wait(), as_halves(*given))[1], from_halves, thread_safe=True)
+        gossamer.register_codec("meeting", meeting, from_halves, thread_safe=True)
         sums(2, "meeting", 5000)
 
     def test_takes_functions_that_return_bfloat16(self):

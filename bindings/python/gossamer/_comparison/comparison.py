@@ -52,7 +52,8 @@ class Comparison:
             return not raised
 
         found = _library.Figures(ctypes.sizeof(_library.Figures))
-        status = library.goss_comparison_run(self._handle, codec.encode(), _library.GoesOn(goes_on), ctypes.byref(found))
+        callback = _library.GoesOn(goes_on)
+        status = library.goss_comparison_run(self._handle, codec.encode(), callback, ctypes.byref(found))
         if raised:
             raise raised[0]
         check(status)

@@ -115,7 +115,7 @@ def steps_of(gradients: Any, wanted: int) -> Steps:
     if any(each is None or _is_array(each) for each in gradients) or _are_layers(list(gradients)):
         return Steps([gradients], 1)
     may_be_layers = len(gradients) > 1 and all(isinstance(each, tuple) for each in gradients)
-    note = f"The {len(gradients)} tuples count as steps. If they are the layers of one step, put their list into a list."
+    note = f"The {len(gradients)} tuples count as steps. If they are the layers of one step, pass [layers] instead."
     return Steps(gradients[:wanted], len(gradients), note if may_be_layers else "")
 
 

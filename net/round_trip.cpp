@@ -64,6 +64,11 @@ std::size_t segment_bytes_of(int fd) noexcept {
   return getsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &bytes, &length) == 0 ? bytes : 0;
 }
 
+bool has_small_segments(int fd) noexcept {
+  const std::size_t bytes = segment_bytes_of(fd);
+  return bytes > 0 && bytes <= kSmallSegmentBytes;
+}
+
 bool repeats_in_vain(int fd) noexcept {
   return tcp_info_of(fd).tcpi_retransmits >= 2;
 }

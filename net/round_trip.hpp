@@ -32,6 +32,8 @@ std::size_t segment_bytes_of(int fd) noexcept;
 
 /// Packets with so many bytes pass all usual tunnels. Linux's own probing of the MTU begins above this size.
 inline constexpr int kSmallSegmentBytes = 1000;
+/// Says whether the connection's packets carry at most kSmallSegmentBytes.
+bool has_small_segments(int fd) noexcept;
 /// Only the loopback has longer packets.
 inline constexpr std::size_t kJumboFrameBytes = 9000;
 

@@ -145,6 +145,11 @@ class Lab:
         if code != 0:
             sys.exit(code)
 
+    def send_single_packets(self):
+        """For the rest of the lab's life. Otherwise a firewall sees a host's bursts as long packets, unlike a wire."""
+        for host in range(self.hosts):
+            self.run(host, "ip", "link", "set", "eth0", "gso_max_segs", "1")
+
     def mend(self):
         self.set_firewalls(dict.fromkeys(range(self.hosts)))
 

@@ -51,7 +51,7 @@ class Cuts(unittest.TestCase):
         lab.set_firewalls({0: [1, 2, 3], **{host: [0] for host in (1, 2, 3)}}, "meta length > 1300 drop")
         self.fleet.until(lambda: "check the MTU" in self.members[0].said, "no small packets")
         self.fleet.works(self.members, steps=20)
-        self.assertEqual(self.members[0].said.count("full packets have got lost"), 1)
+        self.assertEqual(self.members[0].said.count("full packets have got lost"), 1, self.members[0].said)
 
     def test_a_host_that_loses_long_packets_is_left_out_until_it_is_mended(self):
         for strangers in {2: [0, 1, 3]}, {host: [0] for host in (1, 2, 3)}:
@@ -293,4 +293,5 @@ class FarHosts(unittest.TestCase):
 
 if __name__ == "__main__":
     with Lab(4, "1gbit") as lab:
+        lab.send_single_packets()
         unittest.main()

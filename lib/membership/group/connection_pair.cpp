@@ -155,10 +155,7 @@ Clock::duration ConnectionPair::shortest_round_trip() const noexcept {
 }
 
 bool ConnectionPair::has_small_packets() const noexcept {
-  const auto is_small = [](const FrameStream* stream) {
-    const std::size_t bytes = stream != nullptr ? segment_bytes_of(stream->fd()) : 0;
-    return bytes > 0 && bytes <= kSmallSegmentBytes;
-  };
+  const auto is_small = [](const FrameStream* stream) { return stream != nullptr && has_small_segments(stream->fd()); };
   return is_small(outgoing()) || is_small(incoming());
 }
 

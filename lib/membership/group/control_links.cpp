@@ -1,5 +1,7 @@
 #include "lib/membership/group/control_links.hpp"
 
+#include <atomic>
+
 #include "lib/membership/failure_detector.hpp"
 #include "net/round_trip.hpp"
 
@@ -124,8 +126,8 @@ std::string ControlLinks::black_hole() const {
 }
 
 void ControlLinks::warn_of_small_packets(const ControlLink& link) {
-  if (!link.connections().has_small_packets()) return;
-  if (std::exchange(has_warned_of_packets_, true)) return;
+  static std::atomic_flag has_warned;  // A process that joins its group anew has other ControlLinks.
+  if (!link.connections().has_small_packets() || has_warned.test_and_set()) return;
   self_.log.warn("full packets have got lost between host ", printable(self_.contact.host), " and host ",
                  printable(link.contact()->host), ". Their connections now carry ", kSmallSegmentBytes,
                  " bytes in a packet, which is slower: check the MTU on the way");

@@ -88,7 +88,6 @@ class ControlLinks {
   std::map<NodeId, ControlLink> links_;
   std::set<std::string> stalled_hosts_;
   NodeIds members_;
-  bool has_warned_of_packets_ = false;
   bool is_first_ = false;   // of the members
   NodeId predecessor_ = 0;  // the rank before this one, around the ring
   SeedProber prober_{self_};

@@ -159,9 +159,11 @@ void OutgoingHandshake::give_up_stalled() {
     return true;
   };
   if (self_.has_begun_steps) std::erase_if(connector_.attempts(), is_stalled);
-  // The hello lies behind the gap, so the callee knows nothing of such an attempt.
+  // The hello lies behind the gap, so the callee knows nothing of such an attempt. It may have begun before the other
+  // direction's small packets were taken over.
   std::erase_if(connector_.attempts(), [this](Connector::Attempt& attempt) {
-    if (has_small_packets_ || !attempt.has_replied || !has_lasting_gap(attempt.stream.fd())) return false;
+    const int fd = attempt.stream.fd();
+    if (!attempt.has_replied || has_small_segments(fd) || !has_lasting_gap(fd)) return false;
     take_small_packets();
     reset_connection(attempt.stream);
     return true;
@@ -169,13 +171,13 @@ void OutgoingHandshake::give_up_stalled() {
 }
 
 void OutgoingHandshake::take_small_packets() noexcept {
-  has_small_packets_ = true;
   connector_.limit_segments(kSmallSegmentBytes);
 }
 
 /// A path that loses full packets shows before the steps begin, while a new attempt still costs no member its place.
 void OutgoingHandshake::pad(FrameStream& stream) const {
-  if (self_.has_begun_steps || purpose_ != Purpose::link || has_small_packets_ || !reports_gaps(stream.fd())) return;
+  if (self_.has_begun_steps || purpose_ != Purpose::link) return;
+  if (has_small_segments(stream.fd()) || !reports_gaps(stream.fd())) return;
   if (const std::size_t bytes = segment_bytes_of(stream.fd()); bytes <= kJumboFrameBytes)
     stream.send(full_packet, Blob(bytes));
 }

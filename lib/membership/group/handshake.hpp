@@ -150,7 +150,6 @@ class OutgoingHandshake {
   Contact welcomed_by_;
   Contact data_contact_;
   bool is_direct_ = false;
-  bool has_small_packets_ = false;
   int stalls_ = 0;  // So many attempts have connected, and then got no answer in time.
   std::optional<Sighting> seen_;
   std::string refusal_;

@@ -80,7 +80,7 @@ void SketchMl::choose_buckets() {
   std::ranges::transform(kept_.values(), sorted_.begin(), [](float value) { return std::abs(value); });
   std::ranges::sort(sorted_);
   for (std::size_t i = 0; i < magnitudes_.size(); ++i)
-    magnitudes_[i] = sorted_[i * sorted_.size() / magnitudes_.size()];
+    magnitudes_[i] = sorted_.empty() ? 0 : sorted_[i * sorted_.size() / magnitudes_.size()];
 }
 
 void SketchMl::deal_out(std::size_t elements) {
@@ -120,11 +120,9 @@ void SketchMl::encode_body(Chunk chunk, ByteWriter& body) {
   selector_.choose(chunk.floats(), std::max<std::size_t>(1, static_cast<std::size_t>(k)));
   kept_.clear();
   selector_.pick(chunk.floats(), 0, kept_);
-  if (kept_.size() > 0) {
-    choose_buckets();
-    deal_out(chunk.count);
-  }
-  if (kept_.size() == 0 || sketched_bytes() >= body_bytes(chunk.count)) {
+  choose_buckets();
+  deal_out(chunk.count);
+  if (sketched_bytes() >= body_bytes(chunk.count)) {
     body.put(kAsFloats);
     return body.put_bytes(std::as_bytes(chunk.floats()));
   }

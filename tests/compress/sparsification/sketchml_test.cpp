@@ -26,6 +26,13 @@ TEST_CASE("sketchml: no value grows, flips its sign, or appears where none was k
   }
 }
 
+TEST_CASE("sketchml: zeros take no more bytes than other values") {
+  Subject zeros("sketchml", std::vector<float>(100003));
+  Subject others("sketchml", make_input(kPatterns[0], 100003, 91));
+  CHECK(zeros.encode().size() <= others.encode().size());
+  CHECK(zeros.decode(zeros.encode(), 100003) == std::vector<float>(100003));
+}
+
 TEST_CASE("sketchml: a value stays within its group of buckets, an eighth of those kept") {
   INFO("seed 92");
   constexpr std::size_t kCount = 100000;

@@ -8,6 +8,7 @@
 #include "base/number.hpp"
 #include "compress/common_codec.hpp"
 #include "compress/kernels/kernels.hpp"
+#include "lib/collectives/partition.hpp"
 #include "lib/collectives/reduction_plan.hpp"
 #include "lib/comparison/trial.hpp"
 
@@ -27,7 +28,7 @@ std::size_t usable_gradients(const Comparison::Options& options) noexcept {
 
 std::size_t budget_of(const Comparison::Options& options) {
   constexpr std::size_t kOfAllRanks = 10 << 20;       // All codecs then take under a minute on two cores.
-  constexpr std::size_t kOfAllGradients = 160 << 20;  // These values have 640 MiB.
+  constexpr std::size_t kOfAllGradients = 128 << 20;  // These values have 512 MiB.
   if (options.ranks < 2) fail(Status::argument, "ranks is ", options.ranks, ": take 2 or more");
   if (options.calls < 2) fail(Status::argument, "calls is ", options.calls, ": take 2 or more");
   if (options.sample > 0) return options.sample;
@@ -39,6 +40,18 @@ ReductionPlan plan_of(const std::string& codec, const Shape& shape, int ranks) {
   CodecChoice choice = make_common_codec(codec, shape, kMinCompress);
   const std::array dimensions = {Dimension{.size = static_cast<std::size_t>(ranks)}};
   return cheapest(plans_to_take(choice, shape, dimensions));
+}
+
+/// A plan counts the bytes of a single payload. But each chunk has its own head, and under `lowrank` its own factors.
+double predicted_in_chunks(const ReductionPlan& plan, const Shape& shape, int ranks) {
+  Codec* const codec = plan.codec->stepwise();
+  if (codec == nullptr || plan.gathered || codec->mergeable() != nullptr) return plan.bytes;
+  const PipelineNeeds needs{.ranks = static_cast<std::size_t>(ranks), .kind = reducer_kind(*codec, false)};
+  const auto bytes_of_value = [&](std::size_t count) {
+    return static_cast<double>(codec->typical_payload(count)) / static_cast<double>(count);
+  };
+  return plan.bytes * bytes_of_value(choose_partition(*codec, shape, needs).chunk_count) /
+         bytes_of_value(shape.count());
 }
 
 bool merges_sparse_payloads(const ReductionPlan& plan) noexcept {
@@ -188,7 +201,7 @@ double Comparison::bytes_of_model(const std::string& codec, const Trial& trial, 
   std::map<std::tuple<DType, std::vector<std::size_t>, int>, double> known;
   const auto predicted = [&](const Shape& shape, int ranks) {
     const auto [entry, is_new] = known.try_emplace({shape.dtype, shape.dims, ranks});
-    if (is_new) entry->second = plan_of(codec, shape, ranks).bytes;
+    if (is_new) entry->second = predicted_in_chunks(plan_of(codec, shape, ranks), shape, ranks);
     return entry->second;
   };
   struct Correction {

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import resource
 import time
+from collections.abc import Callable, Sequence
 
 import torch
 from real.tasks import Topics
@@ -15,31 +16,48 @@ import gossamer
 
 RANKS = 8
 CODECS = "bf16", "int8", "int4", "powersgd", "topk", "efsign", "qsgd"
+COLUMNS = "bytes", "error", "lasting_error"
 
 
-def gradients() -> list[dict[str, torch.Tensor]]:
+def fresh_gradients() -> Callable[[], dict[str, torch.Tensor]]:
     torch.manual_seed(0)
     task = Topics()
     model = task.model().train()
     parameters = dict(model.named_parameters())
-    batches = torch.randint(len(task.training[0]), (RANKS, task.batch))
-    losses = (task.figures(model, [each[batch] for each in task.training])[0] for batch in batches)
-    return [dict(zip(parameters, torch.autograd.grad(loss, [*parameters.values()]), strict=True)) for loss in losses]
+
+    def gradient() -> dict[str, torch.Tensor]:
+        batch = torch.randint(len(task.training[0]), (task.batch,))
+        loss = task.figures(model, [each[batch] for each in task.training])[0]
+        return dict(zip(parameters, torch.autograd.grad(loss, [*parameters.values()]), strict=True))
+
+    return gradient
 
 
 def peak_mib() -> float:
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
 
 
+def print_deviations(steps: list[dict[str, torch.Tensor]], codecs: Sequence[str], calls: int) -> None:
+    print(f"the sample against all values, in {calls} calls:")
+    sampled, whole = (
+        gossamer.compare_codecs(steps, codecs, ranks=RANKS, calls=calls, **how) for how in ({}, {"sample": 10**9})
+    )
+    exact = {row.codec: row for row in whole}
+    for row in sampled:
+        ratios = {each: getattr(row, each) / getattr(exact[row.codec], each) for each in COLUMNS}
+        print(row.codec, *(f"{column} {ratio - 1:+.1%}" for column, ratio in ratios.items()))
+
+
 def main() -> None:
-    steps = gradients()
-    memory, start = peak_mib(), time.monotonic()
-    sampled = {row.codec: row for row in gossamer.compare_codecs(steps, ranks=RANKS)}
-    print(f"{len(sampled)} codecs: {time.monotonic() - start:.0f} s, and {peak_mib() - memory:.0f} MiB more")
-    for row in gossamer.compare_codecs(steps, CODECS, ranks=RANKS, sample=10**9):
-        columns = "bytes", "error", "lasting_error"
-        deviations = {each: getattr(sampled[row.codec], each) / getattr(row, each) - 1 for each in columns}
-        print(row.codec, *(f"{column} {deviation:+.1%}" for column, deviation in deviations.items()))
+    gradient = fresh_gradients()
+    steps = [gradient() for _ in range(RANKS)]
+    memory = peak_mib()
+    for title, given in (f"{RANKS} gradients", steps), ("a function", gradient):
+        start = time.monotonic()
+        codecs = [row.codec for row in gossamer.compare_codecs(given, ranks=RANKS)]
+        print(f"{title}, {len(codecs)} codecs: {time.monotonic() - start:.0f} s, {peak_mib() - memory:.0f} MiB more")
+    print_deviations(steps, CODECS, calls=16)
+    print_deviations(steps, codecs, calls=2)
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@
 #include "base/deadline.hpp"
 #include "base/error.hpp"
 #include "compress/common_codec.hpp"
+#include "compress/kernels/kernels.hpp"
 #include "lib/collectives/reduction_plan.hpp"
 #include "tools/codecs/bench.hpp"
 #include "tools/codecs/codecs.hpp"
@@ -25,6 +26,19 @@ struct Pass {
   [[nodiscard]] double error() const { return input_squares > 0 ? std::sqrt(error_squares / input_squares) : 0; }
 };
 
+/// All tensors use these buffers in turn.
+struct Scratch {
+  std::vector<std::vector<float>> values;  ///< what each rank encodes
+  std::vector<float> decoded;
+};
+
+/// Leaves the error in `decoded`.
+void compare(std::span<const float> values, std::span<float> decoded, Pass& pass) {
+  kernels::add_scaled(DType::float32, std::as_writable_bytes(decoded), std::as_bytes(values), -1);
+  pass.error_squares += kernels::sum_of_squares(decoded);
+  pass.input_squares += kernels::sum_of_squares(values);
+}
+
 template <typename Work>
 void timed(double& seconds, const Work& work) {
   const double begin = processor_seconds();
@@ -35,7 +49,7 @@ void timed(double& seconds, const Work& work) {
 /// Every rank's codec of one tensor. Ranks take turns, so that one core does the work of one.
 class TensorBench {
  public:
-  TensorBench(const std::string& spec, const Shape& shape, int ring, std::size_t ranks) : values_(ranks) {
+  TensorBench(const std::string& spec, const Shape& shape, int ring, std::size_t ranks) {
     const Shape floats{DType::float32, shape.dims};
     const std::string in_force = make_common_codec(spec, shape, kMinCompress).spec;
     if (in_force == "identity") payload_factor_ = static_cast<double>(size_of(shape.dtype)) / sizeof(float);
@@ -50,26 +64,24 @@ class TensorBench {
 
   /// gradient(rank) has a rank's values.
   template <typename Gradients>
-  void run(const Gradients& gradient, std::uint32_t call, Pass& pass) {
+  void run(const Gradients& gradient, std::uint32_t call, Scratch& scratch, Pass& pass) {
     for (std::size_t rank = 0; rank < benches_.size(); ++rank) {
       const StepContext context{{1, call, 0}, {1, call, static_cast<std::uint32_t>(rank) + 1}, 1};
-      values_[rank] = gradient(rank);
-      timed(pass.encode_seconds, [&] { benches_[rank]->begin(chunk(rank), context); });
+      std::vector<float>& values = scratch.values[rank] = gradient(rank);
+      const Chunk chunk{reinterpret_cast<std::byte*>(values.data()), values.size(), 0};
+      timed(pass.encode_seconds, [&] { benches_[rank]->begin(chunk, context); });
     }
     share_maxima();
     for (std::size_t rank = 0; rank < benches_.size(); ++rank) {
       timed(pass.encode_seconds, [&] { benches_[rank]->encode(); });
       pass.payload_bytes += payload_factor_ * static_cast<double>(benches_[rank]->payload_bytes());
-      decoded_.assign(values_[rank].size(), 0.0F);
-      timed(pass.decode_seconds, [&] { benches_[rank]->decode(decoded_); });
-      compare(values_[rank], pass);
+      scratch.decoded.assign(scratch.values[rank].size(), 0.0F);
+      timed(pass.decode_seconds, [&] { benches_[rank]->decode(scratch.decoded); });
+      compare(scratch.values[rank], scratch.decoded, pass);
     }
   }
 
  private:
-  Chunk chunk(std::size_t rank) {
-    return {reinterpret_cast<std::byte*>(values_[rank].data()), values_[rank].size(), 0};
-  }
   void share_maxima() {
     std::vector<float> largest;
     for (const bool take : {false, true}) {
@@ -83,19 +95,9 @@ class TensorBench {
       }
     }
   }
-  void compare(const std::vector<float>& values, Pass& pass) const {
-    for (std::size_t i = 0; i < values.size(); ++i) {
-      const auto value = static_cast<double>(values[i]);
-      const double error = static_cast<double>(decoded_[i]) - value;
-      pass.error_squares += error * error;
-      pass.input_squares += value * value;
-    }
-  }
 
   std::vector<ReductionPlan> plans_;  ///< the cheapest, one object for each rank
   std::vector<std::unique_ptr<CodecBench>> benches_;
-  std::vector<std::vector<float>> values_;  ///< what each rank encodes
-  std::vector<float> decoded_;
   double payload_factor_ = 1;  ///< Uncompressed values travel in their own type, and not as the floats of the bench.
 };
 
@@ -160,6 +162,7 @@ CodecRow measure_codec(const std::string& spec, const Subjects& subjects, const 
   }
   row.reduction = main_reduction(tensors, first);
 
+  Scratch scratch{.values = std::vector<std::vector<float>>(subjects.ranks.size()), .decoded = {}};
   std::vector<Pass> passes;
   const double patience = subjects.normal ? kSecondsForNormalValues : kSecondsForFiles;
   const double begin = processor_seconds();
@@ -169,7 +172,7 @@ CodecRow measure_codec(const std::string& spec, const Subjects& subjects, const 
       const auto gradient = [&](std::size_t rank) -> const std::vector<float>& {
         return subjects.ranks[rank][i].values;
       };
-      tensors[i].run(gradient, static_cast<std::uint32_t>(passes.size()), pass);
+      tensors[i].run(gradient, static_cast<std::uint32_t>(passes.size()), scratch, pass);
     }
     passes.push_back(pass);
   } while (passes.size() < kPasses && processor_seconds() - begin < patience);

@@ -63,7 +63,7 @@ def compare_codecs(
     codecs: their specs. None stands for all codecs with their defaults, also those of `register_codec`.
     ranks: the size of the ring.
     calls: so many all-reduces show what error feedback does.
-    sample: so many values of each gradient are compared. None stands for 1.3 million on eight ranks. Time and
+    sample: so many values of each gradient are compared. None stands for about a million on eight ranks. Time and
     memory grow with this number, up to the model's size.
     """
     if not (isinstance(ranks, int) and 2 <= ranks <= 256):

@@ -1,8 +1,9 @@
 /* mpirun -n 2 slow_trainer: what a stream costs a solver that drops rows, beside a trainer that sleeps half of the
  * time.
  *
- * The solver makes the same steps with and without a stream, in turns. Then one long stream shows the
- * solver's memory, and the processor time that all its threads spend beside the computation. */
+ * The solver makes the same steps with and without a stream, in turns. The share of its time in which it does not
+ * compute holds even where the processor's speed varies. Then one long stream shows the solver's memory, and the
+ * processor time that all its threads spend beside the computation. */
 #define _POSIX_C_SOURCE 200809L /* NOLINT(bugprone-reserved-identifier) */
 #include <gossamer/gossamer_mpi.h>
 #include <stdio.h>
@@ -107,14 +108,16 @@ static goss_pool* make_stream(goss_comm* comm) {
 
 static void measure_time(goss_comm* comm) {
   const int solves = goss_comm_rank(comm) == 0;
-  double alone[kTurns], ratios[kTurns];
+  double alone[kTurns], ratios[kTurns], beside[2][kTurns];
   for (int turn = 0; turn < kTurns; ++turn) {
     double seconds[2] = {1, 1};
     for (int half = 0; half < 2; ++half) {
       const int streams = (turn + half) % 2;
       goss_pool* const pool = streams ? make_stream(comm) : NULL;
       check(goss_barrier(comm));
+      computed_seconds = 0;
       if (solves) seconds[streams] = solve(pool, kSteps);
+      beside[streams][turn] = 1 - computed_seconds / seconds[streams];
       if (solves && !streams) MPI_Send(NULL, 0, MPI_BYTE, 1, 0, MPI_COMM_WORLD);
       if (!solves) train(pool);
       goss_pool_destroy(pool);
@@ -127,6 +130,8 @@ static void measure_time(goss_comm* comm) {
   printf("a step takes %.1f ms and adds %d kB; the stream costs %.1f %% (turns: %.1f to %.1f %%)\n",
          1e3 * median(alone) / kSteps, kRows * kRowBytes / 1000, lost, 100 * (ratios[0] - 1),
          100 * (ratios[kTurns - 1] - 1));
+  printf("the solver does not compute for %.1f %% of its time, and without the stream for %.1f %%\n",
+         100 * median(beside[1]), 100 * median(beside[0]));
 }
 
 static void measure_memory(goss_comm* comm) {

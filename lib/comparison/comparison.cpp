@@ -8,7 +8,7 @@
 #include "base/number.hpp"
 #include "compress/common_codec.hpp"
 #include "compress/kernels/kernels.hpp"
-#include "lib/collectives/partition.hpp"
+#include "lib/collectives/all_reduce.hpp"
 #include "lib/collectives/reduction_plan.hpp"
 #include "lib/comparison/trial.hpp"
 
@@ -27,7 +27,7 @@ std::size_t usable_gradients(const Comparison::Options& options) noexcept {
 }
 
 std::size_t budget_of(const Comparison::Options& options) {
-  constexpr std::size_t kOfAllRanks = 10 << 20;       // All codecs then take under a minute on two cores.
+  constexpr std::size_t kOfAllRanks = 10 << 20;       // All codecs then take about a minute on two cores.
   constexpr std::size_t kOfAllGradients = 128 << 20;  // These values have 512 MiB.
   if (options.ranks < 2) fail(Status::argument, "ranks is ", options.ranks, ": take 2 or more");
   if (options.calls < 2) fail(Status::argument, "calls is ", options.calls, ": take 2 or more");
@@ -46,11 +46,12 @@ ReductionPlan plan_of(const std::string& codec, const Shape& shape, int ranks) {
 double predicted_in_chunks(const ReductionPlan& plan, const Shape& shape, int ranks) {
   Codec* const codec = plan.codec->stepwise();
   if (codec == nullptr || plan.gathered || codec->mergeable() != nullptr) return plan.bytes;
-  const PipelineNeeds needs{.ranks = static_cast<std::size_t>(ranks), .kind = reducer_kind(*codec, false)};
+  std::vector<RankDimension> ring(1);
+  ring.front().size = static_cast<std::size_t>(ranks);
   const auto bytes_of_value = [&](std::size_t count) {
     return static_cast<double>(codec->typical_payload(count)) / static_cast<double>(count);
   };
-  return plan.bytes * bytes_of_value(choose_partition(*codec, shape, needs).chunk_count) /
+  return plan.bytes * bytes_of_value(AllReducePlan(ring, *codec, shape, {}).partition.chunk_count) /
          bytes_of_value(shape.count());
 }
 

@@ -105,7 +105,7 @@ class Figures(unittest.TestCase):
             return {"embedding": embedding, **{f"{i}": 0.9**i / 9 * a @ b.T for i, (a, b) in enumerate(factors)}}
 
         given, how = [gradient() for _ in range(6)], {"ranks": 2, "calls": 3}
-        codecs = "int8", "int4", "powersgd", "topk", "efsign", "lowrank"
+        codecs = "int8", "int4", "powersgd", "topk", "efsign", "lowrank", "sketchml"
         whole = by_codec(given, codecs, sample=10**9, **how)
         sampled = compare_codecs(given, codecs, sample=2 << 20, **how)
         self.assertRegex(sampled.notes[0], r"estimates from \d+ % of the values")

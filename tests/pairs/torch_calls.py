@@ -89,7 +89,7 @@ class State(TorchCall):
         self._parallel = torch.nn.parallel.DistributedDataParallel(
             self.module,
             process_group=alone,
-            find_unused_parameters=True,  # keeps the buckets, so that a resumed job has the same bits (docs/python.md)
+            find_unused_parameters=True,  # keeps the buckets, so that a resumed job has the same bits
         )
         self._parallel.register_comm_hook(state, gossamer.torch.hook)
         return state

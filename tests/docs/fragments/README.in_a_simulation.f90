@@ -1,4 +1,4 @@
-! The means by MPI and by Gossamer are the same, but for what int8 rounds.
+! The means of two ranks are exact, but for what int8 rounds.
 program means
   use mpi_f08
   use gossamer
@@ -6,18 +6,13 @@ program means
   implicit none
   type(goss_comm) :: comm
   real :: gradient(64, 64), bias(64)
-  integer :: rank, ranks
+  integer :: rank
   call MPI_Init()
   call MPI_Comm_rank(MPI_COMM_WORLD, rank)
-  call MPI_Comm_size(MPI_COMM_WORLD, ranks)
   gradient = rank
   bias = 2 * rank
   EXAMPLE
-  if (any(gradient /= 0.5) .or. any(bias /= 1)) error stop "wrong mean by MPI"
-  gradient = rank
-  bias = 2 * rank
-  EXAMPLE
-  if (any(abs(gradient - 0.5) > 0.01) .or. any(bias /= 1)) error stop "wrong mean by Gossamer"
+  if (any(abs(gradient - 0.5) > 0.01) .or. any(bias /= 1)) error stop "wrong mean"
   call goss_comm_destroy(comm)
   call MPI_Finalize()
 end program

@@ -16,12 +16,12 @@ quick=(
   make gfortran help2man git                                   # projects that use the library; man pages; checks.py
   python3-numpy                                                # arrays of the Python module, files of gradients
   python3 iproute2 graphviz valgrind                           # scripts, emulated hosts, files of graphs, instructions
+  nftables                                                     # lost packets, and emulated hosts behind NAT
 )
 developers=(
   ucx-utils                                                    # what UCX finds on this machine
   qemu-system-x86 cpio kmod xz-utils ibverbs-providers         # rdmalab.sh
   clang-format clang-tidy-22 shellcheck                        # format.sh, lint.sh and lint_scripts.sh
-  nftables                                                     # emulated hosts behind NAT
   mpich libmpich-dev                                           # the other MPI, for tests, examples and bindings
   flang-22 gfortran-11                                         # other Fortran compilers for the modules
   python3-venv                                                 # environments of Python, and the wheel

@@ -125,7 +125,7 @@ std::string ControlLinks::black_hole() const {
   return "";
 }
 
-void ControlLinks::warn_of_small_packets(const ControlLink& link) {
+void ControlLinks::warn_of_small_packets(const ControlLink& link) const {
   static std::atomic_flag has_warned;  // A process that joins its group anew has other ControlLinks.
   if (!link.connections().has_small_packets() || has_warned.test_and_set()) return;
   self_.log.warn("full packets have got lost between host ", printable(self_.contact.host), " and host ",

@@ -72,7 +72,7 @@ class ControlLinks {
   void serve_prober(Clock::time_point now);
   void give_up_stalled();
   void forget_lost(Clock::time_point now);
-  void warn_of_small_packets(const ControlLink& link);
+  void warn_of_small_packets(const ControlLink& link) const;
   void excuse_absence(Clock::time_point now);
   void serve(NodeId other, ControlLink& link, const std::vector<int>& ready, bool has_called,
              std::vector<Event>& events);

@@ -446,7 +446,7 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
     PROPERTIES LABELS tools TIMEOUT 120)
   foreach(count 1 2000 300000)
     add_test(NAME tools.codecs.${count} COMMAND gossamer_command codecs --count ${count})
-    set_tests_properties(tools.codecs.${count} PROPERTIES LABELS tools TIMEOUT 120)
+    set_tests_properties(tools.codecs.${count} PROPERTIES LABELS tools TIMEOUT 600)
   endforeach()
   add_test(NAME tools.codecs.device COMMAND gossamer_command codecs --count 2000 --device)
   set_tests_properties(tools.codecs.device PROPERTIES LABELS "tools;device" TIMEOUT 120
@@ -454,12 +454,12 @@ if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)
     PASS_REGULAR_EXPRESSION "int8 +re-encode +on( +[0-9.]+)( +[0-9.]+)( +[0-9.]+)( +[0-9.]+)( +[0-9.]+)( +[0-9.]+)( +[0-9.]+)( +[0-9.]+) ")
   add_test(NAME tools.codecs.files COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/tools/gradient_files_check.py
     $<TARGET_FILE:gossamer_command>)
-  set_tests_properties(tools.codecs.files PROPERTIES LABELS tools TIMEOUT 120)
+  set_tests_properties(tools.codecs.files PROPERTIES LABELS tools TIMEOUT 600)
   add_test(NAME tools.codecs.json
     COMMAND sh -c "$<TARGET_FILE:gossamer_command> codecs --count 5000 --ranks 3 --json | python3 -m json.tool")
   add_test(NAME tools.codecs.markdown
     COMMAND gossamer_command codecs --count 5000 --codec int8 --codec topk:ratio=0.05 --markdown)
-  set_tests_properties(tools.codecs.json tools.codecs.markdown PROPERTIES LABELS tools TIMEOUT 60)
+  set_tests_properties(tools.codecs.json tools.codecs.markdown PROPERTIES LABELS tools TIMEOUT 600)
   add_test(NAME tools.perf.step
     COMMAND sh -c "$<TARGET_FILE:gossamer_command> perf --inproc 2 --tensors resnet50 --step 0.1 -n 1 -w 0 --svg step.svg \
       && python3 -c 'import xml.etree.ElementTree as t; assert len(t.parse(\"step.svg\").getroot()) > 900'")

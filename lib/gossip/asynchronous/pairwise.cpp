@@ -17,14 +17,13 @@ Pairwise::Pairwise(const AsynchronousSetup& setup)
       dtype_(setup.shape.dtype),
       bytes_(setup.shape.bytes()),
       own_(bytes_),
-      change_(bytes_),
+      change_(engine_.memory(), bytes_),
       sent_(engine_.memory(), bytes_),
       received_(engine_.memory(), bytes_),
       sending_(engine_),
       receiving_(engine_) {
   for (const int rank : neighbours_of(topology_, engine_.rank(), &Neighbourhood::in))
     neighbours_.emplace_back(engine_, rank);
-  std::ranges::fill(change_.bytes(), std::byte{0});
 }
 
 void Pairwise::restore(const State& state) noexcept {
@@ -37,7 +36,6 @@ void Pairwise::forget_before_restore() {
   if (!restored_.exchange(false)) return;
   begun_ = false;
   exchanges_ = 0;
-  std::ranges::fill(change_.bytes(), std::byte{0});
 }
 
 // ---- Calls ----------------------------------------------------------------------------------------------------------
@@ -70,7 +68,6 @@ Task Pairwise::pull(Call& call, MutableBytes model, int& messages) {
   if (!std::exchange(begun_, true)) std::ranges::copy(model, own_.bytes().begin());
   if (exchanges_ > 0) {
     for (const MutableBytes each : {model, own_.bytes()}) kernels::add_scaled(dtype_, each, change_.bytes(), 1);
-    std::ranges::fill(change_.bytes(), std::byte{0});
   }
   messages = std::exchange(exchanges_, 0);
   call.traffic = std::exchange(traffic_, {});
@@ -129,8 +126,10 @@ void Pairwise::begin_swap(Neighbour& partner) {
   partner_ = &partner;
   stage_ = Stage::swapping;
   receiving_.receive(partner.rank, models_.from_rank(Phase::push, partner.rank), received_.bytes());
-  std::ranges::copy(own_.bytes(), sent_.bytes().begin());
-  if (exchanges_ > 0) kernels::add_scaled(dtype_, sent_.bytes(), change_.bytes(), 1);
+  // Halves travel, since their difference is the move, and cannot overflow.
+  summands_.assign({own_.bytes().data(), change_.bytes().data()});
+  summands_.resize(exchanges_ > 0 ? 2 : 1);
+  kernels::sum(dtype_, summands_, 0.5, sent_.bytes(), nullptr);
   sending_.send(partner.rank, models_.from_rank(Phase::push, engine_.rank()), sent_.bytes(), traffic_);
 }
 
@@ -138,8 +137,12 @@ void Pairwise::begin_swap(Neighbour& partner) {
 bool Pairwise::end_swap() {
   if (stage_ != Stage::swapping || sending_.under_way() || receiving_.under_way()) return false;
   if (!arrived_whole(receiving_, partner_->rank, bytes_)) return false;
-  kernels::add_scaled(dtype_, change_.bytes(), received_.bytes(), 0.5);
-  kernels::add_scaled(dtype_, change_.bytes(), sent_.bytes(), -0.5);
+  kernels::add_scaled(dtype_, received_.bytes(), sent_.bytes(), -1);
+  if (exchanges_ == 0) {
+    std::swap(change_, received_);
+  } else {
+    kernels::add_scaled(dtype_, change_.bytes(), received_.bytes(), 1);
+  }
   traffic_.received += bytes_;
   ++exchanges_;
   stage_ = Stage::idle;

@@ -71,9 +71,10 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   DType dtype_;
   std::size_t bytes_;  // of a model
   std::deque<Neighbour> neighbours_;
-  Buffer own_;          // the caller's model at the last push or pull; this rank's model is own_ + change_
-  Buffer change_;       // what exchanges have added since, which the caller has not got yet
-  bool begun_ = false;  // own_ has a model
+  Buffer own_;            // the caller's model at the last push or pull
+  MessageBuffer change_;  // what exchanges have added since; it has no values while exchanges_ is 0
+  std::vector<const std::byte*> summands_ = {nullptr, nullptr};  // on_progress() must not allocate
+  bool begun_ = false;                                           // own_ has a model
   // Order of memory: these two publish no data. Only calls read state_ and change_, and the engine's mutex hands the
   // calls over.
   std::atomic<bool> restored_ = false;  // set by the caller's thread; see forget_before_restore()

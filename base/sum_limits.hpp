@@ -58,6 +58,8 @@ inline constexpr std::size_t kMostDirect = 32;
 inline constexpr std::size_t kMessageBytes = std::size_t{256} << 10;
 /// Messages up to this length go ahead of the answers. An uncompressed sum with shorter messages has one pipeline.
 inline constexpr std::size_t kShortMessageBytes = std::size_t{64} << 10;
+/// Two ranks sum so many uncompressed bytes as one slab. Its slot is as long as those of two pipelines.
+inline constexpr std::size_t kMaxBytesOfSingleSlab = 4 * kMessageBytes;
 /// Elements. Shorter chunks make more slabs, which cost more than their overlap saves.
 inline constexpr std::size_t kShortestChunk = 4096;
 /// The slots may take this part of a tensor's bytes.

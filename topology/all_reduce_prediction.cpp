@@ -281,6 +281,8 @@ AllReducePrediction::Slabs AllReducePrediction::slabs_of(std::span<const Stage> 
   const double half = payload / ranks_ / 2;
   if (has_long_messages && (ranks_ > 2 || load.is_fused) && half >= limits::kShortMessageBytes)
     chunk = std::min(chunk, half);
+  if (has_long_messages && !load.payload_bytes && ranks_ == 2 && bytes <= limits::kMaxBytesOfSingleSlab)
+    chunk = 2 * half;
   if (has_long_messages && load.is_fused) chunk = 2 * half / std::ceil(2 * half / chunk);
   return {.payload_bytes = payload,
           .bytes = std::min(chunk * ranks_, payload),

@@ -116,6 +116,9 @@ Partition choose_partition(Codec& codec, const Shape& shape, const PipelineNeeds
       static_cast<double>(half) * payload_bytes >= limits::kShortMessageBytes) {
     chunk = std::min(chunk, half);
   }
+  // Two ranks that only add have little work to hide, and fewer messages save more.
+  const bool is_short_swap = in_place && needs.ranks == 2 && shape.bytes() <= limits::kMaxBytesOfSingleSlab;
+  if (needs.wants_long_messages && is_short_swap && needs.message_bytes >= limits::kMessageBytes) chunk = whole;
   // A payload has some bytes besides its codes, so a tensor of 2^k elements would end with a tiny slab.
   if (needs.wants_long_messages && !in_place && chunk > 0) chunk = divide_up(whole, divide_up(whole, chunk));
   const std::size_t bounded = std::clamp(chunk, std::min(limits::kShortestChunk / stretch, whole), whole);

@@ -10,6 +10,7 @@ using namespace gossamer;
 
 namespace {
 
+using AtOnce = Communicator::AtOnce;
 using Form = Communicator::Form;
 
 std::byte* data_of(const TensorSlot& slot, void* data) {
@@ -33,18 +34,20 @@ Exchange all_reduce_of(goss_tensor* tensor, void* data, goss_op op) {
 }
 
 /// Like Communicator::post(), but gives the slot of a call without a tensor back if the call cannot be started.
-void post(const Exchange& exchange, Form form) {
+void post(const Exchange& exchange, Form form, AtOnce so_far = AtOnce::not_begun) {
   try {
     exchange.slot.comm->post(exchange, form);
   } catch (...) {
+    if (so_far == AtOnce::begun) exchange.slot.comm->team().engine->abort(current_error());
     if (!exchange.slot.is_registered) exchange.slot.comm->tensors().release(exchange.slot);
     throw;
   }
 }
 
 void make(const Exchange& exchange) {
-  if (!exchange.is_mix && exchange.slot.comm->try_at_once(exchange)) return;
-  post(exchange, Form::blocking);
+  const AtOnce so_far = exchange.is_mix ? AtOnce::not_begun : exchange.slot.comm->try_at_once(exchange);
+  if (so_far == AtOnce::made) return;
+  post(exchange, Form::blocking, so_far);
   exchange.slot.comm->wait(exchange.slot);
 }
 

@@ -58,8 +58,9 @@ void for_records_of(Records records, std::size_t own, const RankDimension& dimen
   }
 }
 
+/// These are the tags of gather_records(), so that the headers of other calls on the tensor arrive, too.
 std::uint64_t piggyback_tag(const Call& call, Phase phase, const RankDimension& dimension, std::size_t sender) {
-  return call.tag.at(phase, 0, 0, dimension.index, static_cast<std::uint32_t>(sender));
+  return call.tag.at(phase, 0, 0, dimension.index, dimension.direct ? static_cast<std::uint32_t>(sender) : 0);
 }
 
 }  // namespace
@@ -72,6 +73,7 @@ bool Piggyback::suits(const std::vector<RankDimension>& dimensions) noexcept {
 
 Piggyback::Piggyback(Engine& engine, const std::vector<RankDimension>& dimensions, const Sizes& sizes)
     : own_record_(own_record(dimensions)),
+      records_vary_(sizes.records_vary),
       memory_(engine.memory(), piggyback_bytes(dimensions, sizes)),
       room_for_sums_(memory_.take(sizes.own)) {
   for_message_sizes(dimensions, sizes, [&](std::size_t i, std::size_t outgoing, std::size_t incoming) {
@@ -90,6 +92,10 @@ void Piggyback::load(DType dtype, Bytes values) noexcept {
   loaded_ = values;
 }
 
+bool Piggyback::halves(std::size_t bytes) const noexcept {
+  return std::ranges::any_of(steps_, [&](const Step& step) { return bytes > step.longest_whole; });
+}
+
 /// The values that the rank with this digit sums in the step.
 Piggyback::Range Piggyback::part_of(const Step& step, std::size_t digit) const noexcept {
   if (!step.halves) return step.range;
@@ -102,18 +108,37 @@ Task Piggyback::abandoning(Call& /*call*/, Task task) {
   try {
     co_await task;
   } catch (...) {
-    for (Step& step : steps_) {
-      for (Link& link : step.links) link.send.abandon(), link.receive.abandon();
-    }
+    abandon();
     throw;
+  }
+}
+
+void Piggyback::abandon() noexcept {
+  for (Step& step : steps_) {
+    for (Link& link : step.links) link.send.abandon(), link.receive.abandon();
   }
 }
 
 // ---- Records and partial sums ---------------------------------------------------------------------------------------
 
 Task Piggyback::gather(Call& call, Records records, std::size_t used) {
-  used_ = used;
-  return abandoning(call, gather_along_all(call, records, std::exchange(loaded_, {})));
+  try {
+    if (!std::exchange(has_begun_, false)) begin_gather(call, records, used);
+    loaded_ = {};  // The job has loaded the values again.
+    if (early_failure_) std::rethrow_exception(std::exchange(early_failure_, nullptr));
+    call.at("agreement", steps_.size() - 1, steps_.size());
+    while (step_ < steps_.size()) {
+      call.at("agreement", step_, steps_.size());
+      for (Link& link : steps_[step_].links) co_await link.receive.done(call);
+      end_step(call, records);
+    }
+    for (Step& step : steps_) {
+      for (Link& link : step.links) co_await link.send.done(call);
+    }
+  } catch (...) {
+    abandon();
+    throw;
+  }
 }
 
 Task Piggyback::merge(Call& call, MergedRecord record) {
@@ -121,41 +146,56 @@ Task Piggyback::merge(Call& call, MergedRecord record) {
   return gather(call, {record.own, record.own.size()}, record.own.size());
 }
 
-Task Piggyback::gather_along_all(Call& call, Records records, Bytes values) {
+bool Piggyback::try_to_gather(Call& call, Records records, std::size_t used) noexcept {
+  const auto has_arrived = [&](const Link& link) { return call.engine.spin_for(link.receive); };
+  const auto has_left = [&](const Link& link) { return call.engine.spin_for(link.send); };
+  has_begun_ = true;
+  try {
+    begin_gather(call, records, used);
+    while (step_ < steps_.size()) {
+      if (!std::ranges::all_of(steps_[step_].links, has_arrived)) return false;
+      end_step(call, records);
+    }
+    return std::ranges::all_of(steps_, [&](const Step& step) { return std::ranges::all_of(step.links, has_left); });
+  } catch (...) {
+    early_failure_ = std::current_exception();
+    return false;
+  }
+}
+
+void Piggyback::begin_gather(Call& call, Records records, std::size_t used) {
   for (Step& step : steps_) {
     for (Link& link : step.links) {
       link.receive.receive(step.dimension.peers[link.digit],
                            piggyback_tag(call, Phase::agree, step.dimension, link.digit), link.incoming);
     }
   }
-  sums_ = values;
+  used_ = records_vary_ ? used : records.size;
+  sums_ = std::exchange(loaded_, {});
   first_ = 0;
-  std::size_t share = values.size();  // Unlike the lengths of the parts, this number is the same on all ranks.
-  for (std::size_t i = 0; i < steps_.size(); ++i) {
-    Step& step = steps_[i];
-    if (i > 0) kernels::sum(dtype_, summands_, 1, room_for_sums_.subspan(first_, sums_.size()), nullptr);
-    step.range = {first_, sums_.size()};
-    step.halves = share > step.longest_whole;
-    if (step.halves) share /= step.dimension.size;
-    send_along(call, step, records);
-    call.at("agreement", i, steps_.size());
-    for (Link& link : step.links) {
-      const std::size_t bytes = co_await link.receive.done(call);
-      call.traffic.received += bytes;
-    }
-    take_along(step, records);
-  }
-  for (Step& step : steps_) {
-    for (Link& link : step.links) co_await link.send.done(call);
-  }
+  share_ = sums_.size();
+  step_ = 0;
+  send_along(call, steps_.front(), records);
+}
+
+/// Takes the messages that have arrived, and sends those of the next step.
+void Piggyback::end_step(Call& call, Records records) {
+  for (const Link& link : steps_[step_].links) call.traffic.received += link.receive.bytes();
+  take_along(steps_[step_], records);
+  if (++step_ == steps_.size()) return;
+  kernels::sum(dtype_, summands_, 1, room_for_sums_.subspan(first_, sums_.size()), nullptr);
+  send_along(call, steps_[step_], records);
 }
 
 void Piggyback::send_along(Call& call, Step& step, Records records) {
   const RankDimension& dimension = step.dimension;
+  step.range = {first_, sums_.size()};
+  step.halves = share_ > step.longest_whole;
+  if (step.halves) share_ /= dimension.size;
   for (Link& link : step.links) {
     ByteWriter message(link.outgoing);
     const auto put = [&](Bytes record) { message.put_bytes(record.first(used_)); };
-    if (!merged_.merge) message.put(std::uint64_t{used_});
+    if (!merged_.merge && records_vary_) message.put(std::uint64_t{used_});
     merged_.merge ? put(merged_.own) : for_records_of(records, own_record_, dimension, dimension.digit, put);
     const Range part = part_of(step, link.digit);
     const Bytes values = sums_.subspan(part.offset - first_, part.bytes);
@@ -174,7 +214,7 @@ Bytes Piggyback::take_records(ByteReader& message, const RankDimension& dimensio
     to_be_merged_[digit] = message.take(records.size).data();
     return {to_be_merged_[digit], records.size};
   }
-  const auto used = message.get<std::uint64_t>();
+  const std::uint64_t used = records_vary_ ? message.get<std::uint64_t>() : records.size;
   if (used < sizeof(CallHeader) || used > records.size) {
     fail(Status::corrupt, "records of ", records.size, " bytes arrived as ", used);
   }

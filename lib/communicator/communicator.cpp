@@ -173,20 +173,26 @@ Exchange Communicator::take_unregistered(const UnregisteredKind& kind) {
 
 // ---- Calls on tensors -----------------------------------------------------------------------------------------------
 
-bool Communicator::try_at_once(const Exchange& exchange) {
+Communicator::AtOnce Communicator::try_at_once(const Exchange& exchange) {
   TensorSlot& slot = exchange.slot;
   Plan& plan = slot.tensor->plan();
   const Config& config = team_->config;
   const bool is_plain = steps_ == nullptr && !team_->trace && !config.spreads_nonfinite && config.late == 0;
-  if (!plan.sums_at_once() || !is_plain || slot.tensor->role().bucket) return false;
-  if (!slot.data.stays_on_host(exchange.request.data, slot.tensor->shape().bytes())) return false;
-  const auto call = [&] { return team_->engine->try_while_idle([&] { return plan.try_at_once(exchange.request); }); };
-  if (!tensors_.try_short_call(slot, call)) return false;
+  if (!plan.sums_at_once() || !is_plain || slot.tensor->role().bucket) return AtOnce::not_begun;
+  if (!slot.data.stays_on_host(exchange.request.data, slot.tensor->shape().bytes())) return AtOnce::not_begun;
+  bool has_begun = false;
+  const auto work = [&] {
+    if (plan.try_at_once(exchange.request)) return true;
+    has_begun = plan.has_begun();
+    return false;
+  };
+  if (!tensors_.try_short_call(slot, [&] { return team_->engine->try_while_idle(work); }))
+    return has_begun ? AtOnce::begun : AtOnce::not_begun;
   // Even a look at the clock in each step would slow such short calls down.
   constexpr std::uint64_t kStride = 16;
   const std::uint64_t step = tensors_.steps();
   if ((step < 4 * kStride || step % kStride == 0) && history_.is_due(step)) history_.note(reading());
-  return true;
+  return AtOnce::made;
 }
 
 /// Returns the share of its steps that this rank has made, if period= ends the local steps with the slot's next mix.

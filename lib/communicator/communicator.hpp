@@ -133,9 +133,11 @@ class Communicator {
   void wait(TensorSlot& slot, ProgramStream* stream = nullptr);
   /// See goss_mix_due().
   [[nodiscard]] bool mix_is_due(TensorSlot& slot);
-  /// Makes a blocking all-reduce without a job, if Plan::try_at_once() can. Otherwise returns false, and the caller
-  /// must post() the same exchange.
-  bool try_at_once(const Exchange& exchange);
+  /// See Plan::has_begun() for `begun`.
+  enum class AtOnce { made, begun, not_begun };
+  /// Makes a blocking all-reduce without a job, if Plan::try_at_once() can. Otherwise the caller must post() the same
+  /// exchange. If it cannot post a call that has begun, it must abort the engine.
+  AtOnce try_at_once(const Exchange& exchange);
   /// Starts an exchange on the present team, whether or not a step is under way.
   void start(const Exchange& exchange, Form form);
   void start(const AverageList& list, Form form);

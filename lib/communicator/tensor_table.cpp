@@ -216,13 +216,15 @@ void TensorTable::count_call(TensorSlot& slot, Cargo cargo) {
 
 bool TensorTable::try_short_call(TensorSlot& slot, FunctionRef<bool()> call) {
   const Lock lock(mutex_);
+  if (is_in_use(slot)) return false;
+  slot.operation = "all-reduce";
   try {
-    if (is_in_use(slot) || !call()) return false;
+    if (!call()) return false;
   } catch (...) {
-    count_call(slot, Cargo::other);
+    count_call(slot, cargo_of(slot));
     throw;
   }
-  count_call(slot, Cargo::other);
+  count_call(slot, cargo_of(slot));
   return true;
 }
 

@@ -300,6 +300,15 @@ bool Engine::move_messages() {
   return true;
 }
 
+bool Engine::spin_for(const Flight& flight) {
+  backoff_.reset();
+  while (flight.under_way()) {
+    move_messages();
+    if (flight.under_way() && !backoff_.spins(false)) return false;
+  }
+  return !flight.has_failed();
+}
+
 bool Engine::call_handlers() {
   bool busy = false;
   for (std::size_t i = 0; i < handlers_.size() && !has_failed_.load(std::memory_order_relaxed); ++i)
@@ -326,8 +335,11 @@ void Engine::idle() {
   const int sleepy_holds = sleepy_holds_.load(std::memory_order_relaxed);
   const bool is_sleepy = sleepy_holds > 0 && sleepy_holds == active_jobs_ && callers_ == 0;
   // A simulated rank that spins keeps all other ranks from running.
+  const bool is_simulated = VirtualTime::active() != nullptr;
+  // Threads that yield keep their core busy, and so the scheduler brings it no thread that has work.
+  const bool is_crowded_thread = options_.are_threads && !options_.has_core;
   const bool sleeps_at_once =
-      is_sleepy || (!options_.shares_host && schedule_.is_far()) || VirtualTime::active() != nullptr;
+      is_sleepy || (!options_.shares_host && schedule_.is_far()) || is_simulated || is_crowded_thread;
   if (backoff_.spins(sleeps_at_once)) return;
   const Clock::time_point now = Clock::now();
   check_peers(now);

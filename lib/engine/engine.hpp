@@ -79,6 +79,7 @@ class Engine {
     bool progress_thread = true;
     bool shares_host = true;     ///< a neighbour is on this host: its messages come within microseconds
     bool has_core = false;       ///< this host has a core for each of its ranks
+    bool are_threads = false;    ///< the ranks are threads of one process
     bool survives = false;       ///< on_failure=continue: gossip goes on without failed ranks
     std::uint64_t tag_salt = 0;  ///< XORed with every message's tag; the same on all ranks
     std::shared_ptr<Sleeper> sleeper = std::make_shared<Sleeper>();  ///< not null
@@ -108,7 +109,7 @@ class Engine {
   /// Submits `body` as a job, waits for it and throws its failure.
   void run(CoroutineHome& home, Task body);
   /// Runs `work` as the driving thread and returns its result, if the engine works and has no job. Otherwise returns
-  /// false. Other threads wait meanwhile, so the work must take only microseconds.
+  /// false. Other threads wait meanwhile, so the work must not wait for other ranks.
   template <typename Work>
   bool try_while_idle(const Work& work) {
     const Lock lock(mutex_);
@@ -167,6 +168,11 @@ class Engine {
 
   // ---- For the driving thread --------------------------------------------------------------------------------------
 
+  /// Whether a transfer that has ended well needs no Wait: no failure of another rank can then concern the call.
+  [[nodiscard]] bool can_skip_waits() const noexcept { return !options_.survives && !reads_peers_memory_; }
+  /// For the work of try_while_idle(). Moves messages for as long as a waiting job would spin. Returns whether the
+  /// flight's transfer has ended well.
+  [[nodiscard]] bool spin_for(const Flight& flight);
   [[nodiscard]] Schedule& schedule() noexcept { return schedule_; }
   [[nodiscard]] SlotPool& slot_pool() noexcept { return slot_pool_; }
   /// Returns the batch for work on so many values, or null if that work is best done at once.

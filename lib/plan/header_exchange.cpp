@@ -74,6 +74,16 @@ Task HeaderExchange::run(Call& call, CallHeader mine, Measured measured, Bytes d
   conclude(call, mine);
 }
 
+bool HeaderExchange::try_at_once(Call& call, const CallHeader& mine, Bytes data) {
+  const MutableBytes own = record(own_record(dimensions_));
+  if (!piggyback_->try_to_gather(call, {records_, record_bytes_}, write_own_record(own, mine, {}, data))) return false;
+  for (int i = 0; i < ranks_; ++i) {
+    if (!is_same_but_rank(record(static_cast<std::size_t>(i)), own)) return false;
+  }
+  piggyback_->end_gather();
+  return true;
+}
+
 /// In a record the bits of the rank that no rank needs have the rank's magnitude.
 CallHeader HeaderExchange::with_magnitude(CallHeader mine) const noexcept {
   mine.rank = static_cast<std::int32_t>(Magnitudes::of(mine.rank, magnitude_).leader);
@@ -106,14 +116,19 @@ void HeaderExchange::write_record(MutableBytes out, const CallHeader& mine, cons
   if (extras_.measures) writer.put(measured);
 }
 
+/// Returns the bytes that are used.
+std::size_t HeaderExchange::write_own_record(MutableBytes own, const CallHeader& mine, const Measured& measured,
+                                             Bytes data) const {
+  write_record(own, mine, measured);
+  ByteWriter(own.last(extras_.shown_bytes)).put_bytes(data);
+  return record_bytes_ - extras_.shown_bytes + data.size();
+}
+
 /// Fills records_. On a board the ranks of a host are neighbours in it: each first gets the records of those who have
 /// its place on other hosts.
 Task HeaderExchange::gather(Call& call, const CallHeader& mine, const Measured& measured, Bytes data) {
   const std::size_t before = board_ ? board_->group().ranks.digit * board_->group().hosts : 0;
-  const MutableBytes own = record(before + own_record(dimensions_));
-  write_record(own, mine, measured);
-  ByteWriter(own.last(extras_.shown_bytes)).put_bytes(data);
-  const std::size_t used = record_bytes_ - extras_.shown_bytes + data.size();
+  const std::size_t used = write_own_record(record(before + own_record(dimensions_)), mine, measured, data);
   if (!board_) {
     if (piggyback_ != nullptr) return piggyback_->gather(call, {records_, record_bytes_}, used);
     return gather_records(call, dimensions_, Phase::agree, {records_, record_bytes_});

@@ -49,6 +49,9 @@ class HeaderExchange {
   /// Returns if all ranks make the same call, with states of the same step, finite inputs and data that can be used.
   /// Otherwise all ranks throw, and no data have changed. `data` has at most `shown_bytes` bytes.
   Task run(Call& call, CallHeader mine, Measured measured = {}, Bytes data = {});
+  /// Like run() without a job, for records that a piggyback gathers. Returns false if a rank is late or makes another
+  /// call: run() must then follow with the same header and data.
+  bool try_at_once(Call& call, const CallHeader& mine, Bytes data);
   /// The following records have this note.
   void set_note(const AverageNote& note) noexcept { note_ = note; }
   /// The next record has this rank's magnitude. Unless `watch` is null, that run() lets it judge the call, and throws
@@ -70,7 +73,7 @@ class HeaderExchange {
   /// Only if the summary is not plain.
   [[nodiscard]] AverageNote note(int number) const;
   /// Arrays whose reduction is that of the ranks' data, in the same order on all ranks.
-  [[nodiscard]] std::span<const std::byte* const> shown() const noexcept { return shown_; }
+  [[nodiscard]] const std::vector<const std::byte*>& shown() const noexcept { return shown_; }
 
  private:
   HeaderExchange(MessageMemory& memory, const std::vector<RankDimension>& dimensions,
@@ -79,6 +82,7 @@ class HeaderExchange {
     return MutableBytes(records_).subspan(number * record_bytes_, record_bytes_);
   }
   void write_record(MutableBytes out, const CallHeader& mine, const Measured& measured) const;
+  std::size_t write_own_record(MutableBytes own, const CallHeader& mine, const Measured& measured, Bytes data) const;
   Task gather(Call& call, const CallHeader& mine, const Measured& measured, Bytes data);
   Task gather_between_hosts(Call& call);
   void summarise_records();

@@ -84,7 +84,8 @@ Plan::Plan(const Team& team, PlanSpec spec)
   if (local_ && local_->gpu() != nullptr) prepare_magnitudes(*local_->gpu());
   MemorySum* const in_memory = local_ ? nullptr : network_.in_memory();
   // Ranks that share cores must not spin for each other.
-  if (in_memory != nullptr && in_memory->summed_by_all() && team.engine->has_core()) at_once_ = in_memory;
+  if (in_memory != nullptr && in_memory->summed_by_all() && team.engine->has_core()) in_memory_at_once_ = in_memory;
+  by_messages_at_once_ = !local_ && !spec.shards && network_.sums_at_once();
   if (unregistered_) unregistered_header_ = CallHeader::of_unregistered(unregistered_->reduction(), shape_, codec_);
   if (!spec.shards) return;
   // Payloads of shards are never merged, so codecs encode as for a single rank.
@@ -167,7 +168,7 @@ NetworkLevel::Setup Plan::network_setup(std::uint32_t dense_calls) {
 
 Task Plan::all_reduce(const SumRequest& request) {
   if (unregistered_) begin_unregistered(request.number);
-  call_.begin("all-reduce", next_tag());
+  if (const Tag tag = next_tag(); !has_begun()) call_.begin("all-reduce", tag);
   return counted(unregistered_ ? unregistered_->in_turn(call_, sum(request)) : reduce(request), request.refusal);
 }
 
@@ -200,20 +201,32 @@ bool Plan::try_at_once(const SumRequest& request) {
   if (unregistered_) begin_unregistered(request.number);
   if (request.refusal || has_loaded() || (unregistered_ && !unregistered_->is_next())) return false;
   if (!unregistered_) {
-    const NormWatch::Look look = norm_watch_.look_in(collectives_, true);
+    const NormWatch::Look look = look_in(collectives_);
     const auto of_sample = [&](Sample sample) { return magnitude_of(request, sample); };
     if (look != NormWatch::Look::glance || norm_watch_.measure(look, collectives_, bytes_, of_sample) != 0)
       return false;
   }
-  const double mean = is_mean(request.op) ? 1.0 / team_.size : 1.0;
   bool is_finite = true;
-  if (!at_once_->try_at_once(call_, header_of(request), {request.data, bytes_}, mean, is_finite)) return false;
+  if (!sum_at_once(request, is_finite)) return false;
   unregistered_ ? unregistered_->skip_turn() : static_cast<void>(++collectives_);
   ++state_.progress.calls;
   totals_.add({1, bytes_, call_.traffic, call_.time});
   team_.observations->time.add_alone(call_.time.total);
   if (!is_finite && team_.config.nonfinite_is_error) fail_for_sum(name());
   return true;
+}
+
+bool Plan::sum_at_once(const SumRequest& request, bool& is_finite) {
+  const double mean = is_mean(request.op) ? 1.0 / team_.size : 1.0;
+  const MutableBytes data(request.data, bytes_);
+  if (in_memory_at_once_ != nullptr)
+    return in_memory_at_once_->try_at_once(call_, header_of(request), data, mean, is_finite);
+  if (!team_.engine->can_skip_waits()) return false;
+  call_.begin("all-reduce", tag_of(collectives_));
+  const bool has_ended = network_.try_at_once(header_of(request), data, mean, is_finite);
+  call_.time.total = seconds_since(call_.begun());
+  if (!has_ended) team_.observations->blocked.add(call_.time.total);
+  return has_ended;
 }
 
 Task Plan::reduce(SumRequest request) {
@@ -231,7 +244,7 @@ void Plan::watch_norm(const SumRequest& request) {
   if (is_outer_step)
     own_square_ = mean_square_of(shape_.dtype, {request.data, request.device || request.refusal ? 0 : bytes_});
   const std::uint64_t number = collectives_ - 1;
-  const NormWatch::Look look = is_outer_step ? NormWatch::Look::whole : norm_watch_.look_in(number, sums_at_once());
+  const NormWatch::Look look = is_outer_step ? NormWatch::Look::whole : look_in(number);
   const Magnitude own =
       norm_watch_.measure(look, number, bytes_, [&](Sample sample) { return magnitude_of(request, sample); });
   (local_ ? local_->headers() : network_.headers()).set_magnitude(own, &norm_watch_);

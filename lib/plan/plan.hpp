@@ -63,12 +63,13 @@ class Plan {
   // ---- Whole calls. `data` has the plan's shape, and stays valid until the coroutine ends ---------------------------
 
   Task all_reduce(const SumRequest& request);
-  /// Makes a small all-reduce between the ranks of one host on the calling thread, which drives the engine. The data
-  /// are in host memory. Returns false if that does not work now: all_reduce() must then follow with the same
-  /// request.
+  /// Makes a short all-reduce on the calling thread, which drives the engine. The data are in host memory. Returns
+  /// false if that does not work now: all_reduce() must then follow with the same request.
   bool try_at_once(const SumRequest& request);
   /// Whether try_at_once() can ever work.
-  [[nodiscard]] bool sums_at_once() const noexcept { return at_once_ != nullptr; }
+  [[nodiscard]] bool sums_at_once() const noexcept { return in_memory_at_once_ != nullptr || by_messages_at_once_; }
+  /// Whether try_at_once() has left messages under way, which other ranks take for the next all-reduce.
+  [[nodiscard]] bool has_begun() const noexcept { return network_.has_begun(); }
   /// For a plan of calls without a tensor: the all-reduce of an Average's bucket, with that call's header and note.
   /// Afterwards headers() has the headers and notes of all ranks, even if the call was refused. Errors call the
   /// call by its `title`, which must outlive the call.
@@ -99,7 +100,14 @@ class Plan {
   [[nodiscard]] Call& call() noexcept { return call_; }
   /// Calls are numbered from the registration on, whatever states are loaded, so that all ranks give a call the same
   /// tag. A tag has 64 call numbers, and number 63 belongs to the registration.
-  Tag next_tag() noexcept { return unregistered_ ? unregistered_->tag() : Tag::of_call(id_, collectives_++ % 63); }
+  Tag next_tag() noexcept { return tag_of(unregistered_ ? 0 : collectives_++); }
+  [[nodiscard]] Tag tag_of(std::uint64_t number) const noexcept {
+    return unregistered_ ? unregistered_->tag() : Tag::of_call(id_, number % 63);
+  }
+  [[nodiscard]] NormWatch::Look look_in(std::uint64_t number) const noexcept {
+    return norm_watch_.look_in(number, in_memory_at_once_ != nullptr);
+  }
+  bool sum_at_once(const SumRequest& request, bool& is_finite);
   /// Runs a call that has begun and adds it to the totals, however it ends. This rank's refusal replaces the
   /// DataError that all ranks get.
   Task counted(Task body, DataRefusal refusal);
@@ -232,7 +240,9 @@ class Plan {
   std::unique_ptr<ShardedLevels> sharded_;  // It may be null. Otherwise network_ is empty, and makes no calls.
 
   CallHeader unregistered_header_;  // Calls without a tensor add only their op.
-  MemorySum* at_once_ = nullptr;    // It is null unless sums_at_once().
+  // These are the two ways of try_at_once().
+  MemorySum* in_memory_at_once_ = nullptr;
+  bool by_messages_at_once_ = false;
 
   std::uint64_t collectives_ = 0;  // The plan has made so many collective calls.
   TensorTotals totals_;

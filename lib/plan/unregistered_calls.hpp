@@ -33,9 +33,11 @@ class UnregisteredCalls {
   Task in_turn(Call& call, Task sum) {
     return turns_ == nullptr ? std::move(sum) : after_earlier_calls(call, std::move(sum));
   }
-  /// For a call on the board that does not wait: whether it is the call's turn, and that the call has ended.
-  [[nodiscard]] bool is_next() const noexcept { return turns_->now() == number_; }
-  void skip_turn() { turns_->pass(); }
+  /// For a call that does not wait: whether it is the call's turn, and that the call has ended.
+  [[nodiscard]] bool is_next() const noexcept { return turns_ == nullptr || turns_->now() == number_; }
+  void skip_turn() {
+    if (turns_ != nullptr) turns_->pass();
+  }
   /// The call needs the board no more.
   void pass_turn() noexcept {
     if (std::exchange(has_turn_, false)) turns_->pass();

@@ -65,6 +65,11 @@ class TimeBlocked {
     TimeBlocked& time_;
   };
 
+  /// For a time outside all spans.
+  void add(double seconds) noexcept {
+    const Lock lock(mutex_);
+    seconds_ += seconds;
+  }
   [[nodiscard]] double seconds(Clock::time_point now) const noexcept {
     const Lock lock(mutex_);
     return seconds_ + (spans_ > 0 ? Seconds(now - since_).count() : 0);

@@ -346,6 +346,7 @@ void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
       .progress_thread = config_.progress_thread,
       .shares_host = std::ranges::any_of(neighbours, [this](int other) { return team_.is_on_this_host(other); }),
       .has_core = team_.ranks_on_cores <= team_.cores.count,
+      .are_threads = find_transport(Spec::parse(config_.transport).name).same_process,
       .survives = config_.survives,
       .tag_salt = tag_salt_,
       .sleeper = team_.sleeper,

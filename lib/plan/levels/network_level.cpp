@@ -1,6 +1,7 @@
 #include "lib/plan/levels/network_level.hpp"
 
 #include "base/sum_limits.hpp"
+#include "compress/kernels/kernels.hpp"
 #include "lib/collectives/piggyback.hpp"
 #include "lib/device/program_stream.hpp"
 #include "lib/plan/device/device_sum.hpp"
@@ -32,16 +33,29 @@ std::size_t most_piggyback_bytes(const NetworkLevel::Setup& setup) {
   return team.size == 2 && team.has_tcp_between_hosts() ? limits::kMaxSwappedBytes : limits::kMostNearBytes;
 }
 
+/// Values in a tensor's records need a piggyback only to be summed without a job.
+bool may_sum_records_at_once(const NetworkLevel::Setup& setup, const std::vector<RankDimension>& dimensions) {
+  const Team& team = setup.ranks.team;
+  if (setup.unregistered != nullptr || setup.algorithm != Algorithm::gathered || setup.shape.count() == 0) return false;
+  // A topology's own dimensions may cross hosts last, where a piggyback has the most records.
+  const bool has_cheap_order = dimensions.size() == 1 || &dimensions != &team.dimensions;
+  return has_cheap_order && !merges_records(ranks_of(dimensions)) && !team.config.survives && !team.config.shrinks;
+}
+
 /// Returns null if the headers travel alone. Any call without a tensor may meet a call whose sum rides.
 std::unique_ptr<Piggyback> make_piggyback(const NetworkLevel::Setup& setup) {
-  const bool own_sum_rides = setup.algorithm == Algorithm::piggyback;
-  if (!own_sum_rides && (setup.unregistered == nullptr || most_piggyback_bytes(setup) == 0)) return nullptr;
   const Team& team = setup.ranks.team;
   const std::vector<RankDimension>& dimensions = team.shortcuts.for_records(team.dimensions);
+  const bool has_tensor = setup.unregistered == nullptr;
+  const bool own_sum_rides = setup.algorithm == Algorithm::piggyback;
+  const bool is_in_records = may_sum_records_at_once(setup, dimensions);
+  if (!own_sum_rides && ((has_tensor && !is_in_records) || most_piggyback_bytes(setup) == 0)) return nullptr;
   const std::size_t own = own_sum_rides ? setup.shape.bytes() : 0;
-  const HeaderExchange::Extras longest{true, UnregisteredCalls::shown_bytes(team.size), true};
+  const HeaderExchange::Extras longest =
+      is_in_records ? HeaderExchange::Extras{.shown_bytes = setup.shape.bytes()}
+                    : HeaderExchange::Extras{true, UnregisteredCalls::shown_bytes(team.size), true};
   const Piggyback::Sizes sizes{longest.record_bytes(merges_records(ranks_of(dimensions))), own,
-                               setup.unregistered ? limits::kMostPiggybackBytesOfBucket : own};
+                               has_tensor ? own : limits::kMostPiggybackBytesOfBucket, !has_tensor};
   return std::make_unique<Piggyback>(*team.engine, dimensions, sizes);
 }
 
@@ -123,6 +137,25 @@ Task NetworkLevel::all_reduce(SumRequest request, CallHeader header) {
   }
   co_await sum.run(call_, data, mean, context);
   if (&sum != sum_.get() && ++state_.progress.dense >= setup_.dense_calls) uncompressed_.reset();
+}
+
+bool NetworkLevel::sums_at_once() const noexcept {
+  if (!piggyback_ || merges_records(static_cast<std::size_t>(setup_.ranks.size()))) return false;
+  return setup_.algorithm == Algorithm::gathered ||
+         (setup_.algorithm == Algorithm::piggyback && !piggyback_->halves(setup_.shape.bytes()));
+}
+
+bool NetworkLevel::try_at_once(const CallHeader& header, MutableBytes data, double mean, bool& is_finite) {
+  if (setup_.algorithm == Algorithm::gathered) {
+    if (!headers_.try_at_once(call_, header, data)) return false;
+    is_finite = kernels::sum(setup_.shape.dtype, headers_.shown(), mean, data, nullptr);
+    return true;
+  }
+  piggyback_->load(setup_.shape.dtype, data);
+  if (!headers_.try_at_once(call_, header, {})) return false;
+  piggyback_->finish(call_, data, mean).run();
+  is_finite = piggyback_->is_finite(data);
+  return true;
 }
 
 Task NetworkLevel::compare(CallHeader header, const std::byte* data) {
@@ -306,8 +339,9 @@ void NetworkLevel::mirror_residual() {
 }
 
 std::size_t NetworkLevel::memory_bytes() const noexcept {
-  return sum_->memory_bytes() + (device_sum_ ? device_sum_->memory_bytes() : 0) +
-         (uncompressed_ ? uncompressed_->memory_bytes() : 0);
+  const bool has_only_records = piggyback_ && setup_.algorithm == Algorithm::gathered;
+  return sum_->memory_bytes() + (has_only_records ? piggyback_->memory_bytes() : 0) +
+         (device_sum_ ? device_sum_->memory_bytes() : 0) + (uncompressed_ ? uncompressed_->memory_bytes() : 0);
 }
 
 }  // namespace gossamer

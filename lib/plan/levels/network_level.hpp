@@ -53,6 +53,13 @@ class NetworkLevel {
   Task all_reduce(SumRequest request, CallHeader header);
   Task compare(CallHeader header, const std::byte* data = nullptr);
 
+  /// Whether the exchange of headers brings all that a sum needs, so that try_at_once() can work.
+  [[nodiscard]] bool sums_at_once() const noexcept;
+  /// Makes an all-reduce without a job. Returns false if a rank is late or makes another call. The call then
+  /// has_begun(), and all_reduce() must go on with it.
+  bool try_at_once(const CallHeader& header, MutableBytes data, double mean, bool& is_finite);
+  [[nodiscard]] bool has_begun() const noexcept { return piggyback_ && piggyback_->has_begun(); }
+
   /// Allocates what the level needs to sum data at `place` on the device. Returns whether compressed all-reduces can
   /// do that. Other all-reduces need a copy in host memory.
   bool prepare_device(const DeviceAllocation& place);

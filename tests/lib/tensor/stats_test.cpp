@@ -88,8 +88,8 @@ TEST_CASE("over TCP two ranks swap up to 256 KiB in the message of their record,
       std::ranges::transform(data, sums, sums.begin(), std::plus<>());
       ok(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), "goss_allreduce");
       expect(same_bits(data, sums), "a wrong sum of ", count, " values");
-      // Only the message of a record that carries a sum has the record's length before it.
-      const std::size_t wanted = sizeof(std::uint64_t) + kRecordBytes + count * sizeof(float);
+      expect(describe(comm.get()).find("'w': piggyback") != std::string::npos, "the values do not ride");
+      const std::size_t wanted = kRecordBytes + count * sizeof(float);
       expect(stats_of(tensor.get()).bytes_sent == wanted, "sent ", stats_of(tensor.get()).bytes_sent, " bytes");
       if (count < 65536) continue;
       fails(goss_allreduce(tensor.get(), data.data(), rank == 0 ? GOSS_SUM : GOSS_MEAN), GOSS_ERR_MISMATCH, {}, "ops");

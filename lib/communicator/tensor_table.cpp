@@ -18,26 +18,37 @@ void expect_not_in_use(const TensorSlot& slot) {
   if (is_in_use(slot)) fail(Status::argument, "a call on '", slot.tensor->name(), "' is under way; wait for it first");
 }
 
+bool is_identity(std::string_view codec) noexcept {
+  return codec == "identity";
+}
+
+bool is_small(const Tensor& tensor) noexcept {
+  return tensor.shape().count() < tensor.team().config.min_compress;
+}
+
+Cargo cargo_of_sum(const TensorSlot& slot) noexcept {
+  if (!is_identity(slot.tensor->codec_spec())) return Cargo::compressed_sums;
+  if (!slot.is_registered) return slot.reduction == Reduction::sum ? Cargo::plain_sums : Cargo::other;
+  if (is_identity(slot.codec)) return Cargo::exact_sums;
+  return is_small(*slot.tensor) ? Cargo::small_sums : Cargo::sums;
+}
+
 /// Of the slot's last call.
 Cargo cargo_of(const TensorSlot& slot) noexcept {
   const std::string_view operation = slot.operation;
   const Tensor& tensor = *slot.tensor;
-  const bool is_compressed = std::string_view(tensor.codec_spec()) != "identity";
-  const bool is_small = tensor.shape().count() < tensor.team().config.min_compress;
   if (operation == "gossip" || operation == "mean of the models") {
-    return is_compressed || is_small || !slot.codec.empty() ? Cargo::other_mixes : Cargo::mixes;
+    const bool is_other = !is_identity(tensor.codec_spec()) || is_small(tensor) || !slot.codec.empty();
+    return is_other ? Cargo::other_mixes : Cargo::mixes;
   }
   if (operation == "push" || operation == "pull") return Cargo::pushes;
   if (operation == "broadcast" || operation == "all-gather") return Cargo::other;
-  if (is_compressed) return Cargo::compressed_sums;
-  if (!slot.is_registered) return slot.reduction == Reduction::sum ? Cargo::plain_sums : Cargo::other;
-  if (slot.codec == "identity") return Cargo::exact_sums;
-  return is_small ? Cargo::small_sums : Cargo::sums;
+  return cargo_of_sum(slot);
 }
 
 /// Whether such calls neither compress, nor leave out any rank or step.
 bool is_plain(const Tensor& tensor, Cargo cargo) noexcept {
-  if (tensor.codec_spec() != "identity" || cargo == Cargo::pushes) return false;
+  if (!is_identity(tensor.codec_spec()) || cargo == Cargo::pushes) return false;
   const GossipChoice& gossip = tensor.team().gossip;
   return (cargo != Cargo::mixes && cargo != Cargo::other_mixes) || (!gossip.between_neighbours && gossip.every == 1);
 }
@@ -221,10 +232,10 @@ bool TensorTable::try_short_call(TensorSlot& slot, FunctionRef<bool()> call) {
   try {
     if (!call()) return false;
   } catch (...) {
-    count_call(slot, cargo_of(slot));
+    count_call(slot, cargo_of_sum(slot));
     throw;
   }
-  count_call(slot, cargo_of(slot));
+  count_call(slot, cargo_of_sum(slot));
   return true;
 }
 

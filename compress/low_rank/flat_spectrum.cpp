@@ -16,7 +16,6 @@
 namespace gossamer {
 namespace {
 
-constexpr int kNewtonSchulzSteps = 5;
 constexpr double kMostGrowth = 2;
 constexpr std::size_t kPanelLength = 256;  // The products take so much of the long side at a time.
 
@@ -131,11 +130,11 @@ TiledMatrix gram_of(const StridedMatrix& wide) {
 }
 
 /// Returns the matrix by which all steps together multiply Q.
-TiledMatrix newton_schulz(TiledMatrix gram) {
+TiledMatrix newton_schulz(TiledMatrix gram, int steps) {
   TiledMatrix all(0, 0);
   TiledMatrix step(0, 0);
   TiledMatrix product(0, 0);
-  for (int number = 1; number <= kNewtonSchulzSteps; ++number) {
+  for (int number = 1; number <= steps; ++number) {
     step.assign_product(gram, gram);
     std::ranges::transform(step.values(), gram.values(), step.values().begin(),
                            [](float squared, float plain) { return 2.0315F * squared - 4.775F * plain; });
@@ -146,7 +145,7 @@ TiledMatrix newton_schulz(TiledMatrix gram) {
       product.assign_product(step, all);
       std::swap(all, product);
     }
-    if (number == kNewtonSchulzSteps) break;
+    if (number == steps) break;
     product.assign_product(step, gram);
     gram.assign_product(product, step);
   }
@@ -154,11 +153,11 @@ TiledMatrix newton_schulz(TiledMatrix gram) {
 }
 
 /// Makes the Newton-Schulz steps from a matrix of the norm 1. `result` has the layout of that matrix.
-void orthogonalise(const StridedMatrix& matrix, float* result) {
+void orthogonalise(const StridedMatrix& matrix, int steps, float* result) {
   const StridedMatrix wide = matrix.rows <= matrix.columns ? matrix : matrix.transposed();
   StridedMatrix out = wide;
   out.data = result;
-  const TiledMatrix steps = newton_schulz(gram_of(wide));
+  const TiledMatrix factor = newton_schulz(gram_of(wide), steps);
   in_pieces(wide.columns, piece_length(wide.columns), [&](std::size_t begin, std::size_t length) {
     TiledMatrix before(0, 0);
     TiledMatrix after(0, 0);
@@ -166,7 +165,7 @@ void orthogonalise(const StridedMatrix& matrix, float* result) {
       const StridedMatrix panel = wide.panel(first);
       before.assign(panel);
       after.clear(panel.rows, panel.columns);
-      after.add_product(steps, before, skinny::Wanted::all);
+      after.add_product(factor, before, skinny::Wanted::all);
       copy_matrix(after.view(), out.panel(first));
     }
   });
@@ -269,33 +268,39 @@ double best_scale(const ColumnProducts& products, std::span<const float> by_colu
 
 }  // namespace
 
-void flatten_spectrum(std::span<float> matrix, std::size_t columns, float kept_share) {
+void flatten_spectrum(std::span<float> matrix, std::size_t columns, Flattening how) {
   const std::vector<double> rows_of_d = squares_of_rows(matrix, columns);
   const double norm = std::sqrt(std::reduce(rows_of_d.begin(), rows_of_d.end()));
   if (!(norm > 1e-30 && norm < 1e35)) return;
   kernels::rescale(DType::float32, std::as_writable_bytes(matrix), 1 / norm);
   const auto memory = std::make_unique_for_overwrite<float[]>(matrix.size());
   const std::span<float> q(memory.get(), matrix.size());
-  orthogonalise({matrix.data(), rows_of_d.size(), columns, columns, 1}, q.data());
+  orthogonalise({matrix.data(), rows_of_d.size(), columns, columns, 1}, how.steps, q.data());
 
   // The limits keep the steps from moving what has hardly moved in D, or not at all.
   const std::vector<float> by_row = limiting_factors(keep_zeros(q, matrix, columns), rows_of_d);
   const ColumnProducts products = products_of_columns(q, matrix, by_row);
   const std::vector<float> by_column = limiting_factors(products.q_q, products.d_d);
-  const float scale = (1 - kept_share) * static_cast<float>(norm * best_scale(products, by_column));
-  const float kept = kept_share * static_cast<float>(norm);
+  const float scale = (1 - how.kept_share) * static_cast<float>(norm * best_scale(products, by_column));
+  const float kept = how.kept_share * static_cast<float>(norm);
   for (std::size_t i = 0; i < by_row.size(); ++i) {
     const float factor = scale * by_row[i];
     for (std::size_t j = 0; j < columns; ++j) {
       const float flat = q[i * columns + j] * by_column[j] * factor;
       float& value = matrix[i * columns + j];
-      value = kept_share == 0 ? flat : flat + kept * value;  // Adding 0 would change the sign of a zero.
+      value = how.kept_share == 0 ? flat : flat + kept * value;  // Adding 0 would change the sign of a zero.
     }
   }
 }
 
+int sparing_steps(std::size_t rows, std::size_t columns) noexcept {
+  int steps = 2;
+  for (std::size_t side = 64; side < std::min(rows, columns) && steps < kMaxNewtonSchulzSteps; side *= 2) ++steps;
+  return steps;
+}
+
 double flattening_operations(std::size_t rows, std::size_t columns) noexcept {
-  constexpr double kSquareProducts = 4 * kNewtonSchulzSteps - 3;
+  constexpr double kSquareProducts = 4 * kMaxNewtonSchulzSteps - 3;
   const auto shorter = static_cast<double>(std::min(rows, columns));
   return 3 * shorter + kSquareProducts * shorter * shorter / static_cast<double>(std::max(rows, columns));
 }

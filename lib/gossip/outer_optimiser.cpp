@@ -29,7 +29,7 @@ constexpr std::array kIsoKeys = {
 constexpr std::array kAdaptiveKeys = {
     Key{"rate", "1.2", "rate of the outer step at a gain of 1, in (0, 100]"},
     Key{"momentum", "0.65", "largest momentum of the outer steps, 0 to 0.9999"},
-    Key{"blend", "on", "whether early steps keep what orthogonalising drops, and damp the momentum: on or off"},
+    Key{"blend", "on", "whether steps begin near a plain mean, and orthogonalise narrow matrices less: on or off"},
 };
 constexpr std::array kAutoKeys = {
     Key{"plain_sgd", "off", "whether the program's optimiser is SGD without momentum: on or off"},

@@ -20,7 +20,7 @@ struct OuterRule {
   bool nesterov = false;
   bool is_isotropic = false;  ///< The matrices of m get flat spectra first; see IsotropicMean.
   bool is_adaptive = false;   ///< Each array has an alpha and a beta of its own in each step; see Gains.
-  bool blends = false;        ///< Early steps are nearer to a plain mean; see Gains::kept_share() and damped().
+  bool blends = false;        ///< Steps are nearer to a plain mean; see Gains::kept_share() and sparing_steps().
 };
 
 /// One line of the registry of `outer=`.

@@ -174,8 +174,7 @@ void CommonModel::find_squares(const Part& moves, std::span<double> squares) con
 
 void CommonModel::find_kept_shares(ElementRange fragment, int ranks, double steps, std::span<float> shares) const {
   const std::size_t number = state_.gains.fragment_of(fragment);
-  for (std::size_t i = 0; i < shares.size(); ++i)
-    shares[i] = state_.blends ? state_.gains.kept_share(*rule_, number, i, ranks, steps) : 0;
+  for (std::size_t i = 0; i < shares.size(); ++i) shares[i] = state_.gains.kept_share(*rule_, number, i, ranks, steps);
 }
 
 bool CommonModel::take_adaptive(const Part& moves, const OwnMoves& own) {

@@ -92,7 +92,7 @@ class CommonModel {
   [[nodiscard]] const Gains::Arrays& arrays_of(ElementRange fragment) const;
   /// Writes the squared length of each array of `moves`.
   void find_squares(const Part& moves, std::span<double> squares) const;
-  /// Writes Gains::kept_share() for each array of the fragment, or zeros unless the steps blend.
+  /// Writes Gains::kept_share() for each array of the fragment.
   void find_kept_shares(ElementRange fragment, int ranks, double steps, std::span<float> shares) const;
   /// The gains of a fragment's arrays.
   [[nodiscard]] std::span<const float> gains(ElementRange fragment) const {

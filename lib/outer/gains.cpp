@@ -70,8 +70,12 @@ double gain_for_length(const Gains::Products& of) noexcept {
   return std::isnan(gain) ? HUGE_VAL : gain;
 }
 
+double crowd_of(std::uint64_t ranks) noexcept {
+  return std::max(static_cast<double>(ranks) / kRanksOfUnitGain, 1.0);
+}
+
 double next_gain(double gain, double cosine, std::uint64_t ranks) noexcept {
-  const double crowd = std::max(static_cast<double>(ranks) / kRanksOfUnitGain, 1.0);
+  const double crowd = crowd_of(ranks);
   const double usual = std::min(std::sqrt(crowd), kMostUsualGain);
   const double excess = cosine - kIdleCosineOfFewRanks / crowd;
   // The fraction is near exp(excess / 2), whose last bit would depend on the system's library.
@@ -117,7 +121,8 @@ OuterRule Gains::damped(const OuterRule& rule, std::size_t fragment, const OwnMo
 }
 
 // The division undoes the amplification, so what is kept reaches the model about as under a plain mean. The moves are
-// not yet known here, so the momentum is the largest that this number of ranks can earn.
+// not yet known here, so the momentum is the largest that this number of ranks can earn. Many ranks keep less, since
+// their gains and learning rates are higher: the full share unsettles their long trainings.
 float Gains::kept_share(const OuterRule& rule, std::size_t fragment, std::size_t array, int ranks,
                         double steps) const noexcept {
   const Fragment& of = fragments_[fragment];
@@ -125,7 +130,8 @@ float Gains::kept_share(const OuterRule& rule, std::size_t fragment, std::size_t
   const double beta = std::min(expected.beta, 1 - 1 / bound_of(ranks, 1, steps, of.history.trust));
   const double amplification = expected.alpha * static_cast<double>(of.gains[array]) / (1 - beta);
   const double fade = std::max(1 - age_in_steps(fragment, steps) / kBlendSteps, 0.0);
-  return static_cast<float>(std::min(fade * kFirstShare / amplification, 1.0));
+  const double share = fade * kFirstShare / (amplification * crowd_of(static_cast<std::uint64_t>(ranks)));
+  return static_cast<float>(std::min(share, 1.0));
 }
 
 // A single jump may come from the learning rate. A jump that far exceeds the last jump is growth without end.

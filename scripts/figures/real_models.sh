@@ -4,7 +4,7 @@
 # docs/measurements.md, in 40 minutes. Goes on where it was stopped; delete build/trainings to begin anew.
 #   --check       trains MiniLM and the operator anew, only by DDP, Outer and plain averaging, and writes no page
 # Exits with 1 if Outer is behind plain averaging, or more than three points behind DDP's accuracy. --check names
-# the goal that the manual reports as missed, the operator's, and does not fail for it.
+# the goal that the manual reports as missed, the operator's, and fails for it only from 10 % on.
 #   --comparison  only times the comparison of codecs on MiniLM's gradients, and holds its sample against all values
 # Installs Debian's package fortunes, and downloads the two language models from huggingface.co.
 # Exits with 77 if that site is out of reach.

@@ -19,8 +19,9 @@ from record import Record
 
 MODELS = "MiniLM", "distilgpt2", "FNO"
 MAX_LOST_ACCURACY = 0.03
-#: The manual reports these goals as missed. --check fails for any other, and as soon as one of these is met.
-KNOWN_MISSES = {"FNO": "FNO, error (%): Outer is behind plain averaging"}
+#: The manual reports that the FNO ends slightly behind plain averaging, by less than its seeds scatter. Other
+#: processors give other digits, so --check names that miss, and fails only beyond this ratio of the errors.
+MAX_RATIO_OF_FNO = 1.1
 
 
 class Way(NamedTuple):
@@ -65,11 +66,12 @@ class Column(NamedTuple):
 
 
 ACCURACY = Column("MiniLM, accuracy (%)", "MiniLM", 1, 100, 1)
+FNO_ERROR = Column("FNO, error (%)", "FNO", 0, 100, 2)
 COLUMNS = (
     ACCURACY,
     Column("MiniLM, loss", "MiniLM", 0, 1, 3),
     Column("distilgpt2, loss", "distilgpt2", 0, 1, 3),
-    Column("FNO, error (%)", "FNO", 0, 100, 2),
+    FNO_ERROR,
 )
 
 
@@ -104,12 +106,12 @@ def main() -> None:
     print(markdown(rows))
     if not options.check:
         put_table("measurements.md", "real", rows)
-    missed = list(missed_goals(columns, record))
-    known = [KNOWN_MISSES[model] for model in options.check or () if model in KNOWN_MISSES]
-    for goal in known:
-        print(f"Known to be missed: {goal}")
-    stale = [f"'{goal}' no longer holds: remove it from KNOWN_MISSES" for goal in known if goal not in missed]
-    sys.exit("\n".join([*(goal for goal in missed if goal not in known), *stale]) or None)
+    if options.check and FNO_ERROR in columns:
+        ratio = FNO_ERROR.mean(OUTER, record) / FNO_ERROR.mean(PLAIN_MEAN, record)
+        if 1 < ratio <= MAX_RATIO_OF_FNO:
+            print(f"Known to be missed: on the FNO, Outer is {ratio - 1:.1%} behind plain averaging")
+            columns.remove(FNO_ERROR)
+    sys.exit("\n".join(missed_goals(columns, record)) or None)
 
 
 if __name__ == "__main__":

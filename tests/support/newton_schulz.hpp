@@ -29,7 +29,7 @@ void limit_plainly(std::vector<double>& q, std::span<const double> given, LineOf
 
 /// Flattens the spectrum of a row-major matrix by the formulas of docs/reference/methods/outer_steps.md, in float64 and
 /// without any tricks.
-inline void flatten_plainly(std::span<double> matrix, std::size_t columns) {
+inline void flatten_plainly(std::span<double> matrix, std::size_t columns, int steps = 5) {
   using Rows = std::vector<std::vector<double>>;
   const double norm = std::sqrt(std::inner_product(matrix.begin(), matrix.end(), matrix.begin(), 0.0));
   if (norm == 0) return;
@@ -48,7 +48,7 @@ inline void flatten_plainly(std::span<double> matrix, std::size_t columns) {
     return product;
   };
   for (std::size_t k = 0; k < matrix.size(); ++k) at(k) = matrix[k] / norm;
-  for (int step = 0; step < 5; ++step) {
+  for (int step = 0; step < steps; ++step) {
     Rows gram(q.size(), std::vector<double>(q.size()));
     for (std::size_t k = 0; k < q.size() * q.size(); ++k) {
       const std::vector<double>& row = q[k / q.size()];

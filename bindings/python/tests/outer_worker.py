@@ -54,7 +54,7 @@ def flattened(matrix):
     """By the singular values, on which alone the Newton-Schulz steps work."""
     left, singular, right = torch.linalg.svd(matrix.double(), full_matrices=False)
     flat = singular / singular.norm()
-    for _ in range(5):
+    for _ in range(2):
         flat = 3.4445 * flat - 4.775 * flat**3 + 2.0315 * flat**5
     result = left * flat @ right
     for dim in 1, 0:

@@ -41,26 +41,15 @@ std::size_t threads_to_flatten(const Team& team, std::size_t elements) noexcept 
   return std::min(team.cores.count / team.ranks_on_cores, elements / kElementsOfThread);
 }
 
-/// Returns the number of the array in which each block of the shard lies.
-std::vector<std::size_t> arrays_of(std::span<const Matrices::Matrix> blocks, ElementRange shard, const Matrices& all) {
-  const std::vector<ElementRange> arrays = all.arrays_in({0, all.count()});
-  std::vector<std::size_t> numbers;
-  for (const Matrices::Matrix& block : blocks) {
-    const auto array = std::ranges::upper_bound(arrays, shard.offset + block.offset, {}, &ElementRange::end);
-    numbers.push_back(static_cast<std::size_t>(array - arrays.begin()));
-  }
-  return numbers;
-}
-
-void flatten_block(DType type, std::byte* shard, const Matrices::Matrix& block, float kept_share) {
+void flatten_block(DType type, std::byte* shard, const Matrices::Matrix& block, Flattening how) {
   const MutableBytes values(shard + block.offset * size_of(type), block.count() * size_of(type));
   if (type == DType::float32)
-    return flatten_spectrum({reinterpret_cast<float*>(values.data()), block.count()}, block.columns, kept_share);
+    return flatten_spectrum({reinterpret_cast<float*>(values.data()), block.count()}, block.columns, how);
   std::vector<float> floats(block.count());
   stage_in(type, values, floats);
   const float largest = kernels::max_abs(floats);
   if (!(largest > 1 / kLargestChange && largest < kLargestChange)) return;  // Floats do not hold all doubles.
-  flatten_spectrum(floats, block.columns, kept_share);
+  flatten_spectrum(floats, block.columns, how);
   stage_out(type, floats, values);
 }
 
@@ -83,7 +72,7 @@ IsotropicMean::IsotropicMean(Plan& plan)
       random_(plan.team(), plan.name(), 1),  // Payloads are never merged, so codecs encode as for a single rank.
       owner_level_(plan.team(), plan.call(), shards_, proxies_),
       blocks_(plan.matrices().within(shards_.of(plan.team().rank)).blocks()),
-      array_of_block_(arrays_of(blocks_, shards_.of(plan.team().rank), plan.matrices())),
+      origins_(find_origins()),
       staged_(shards_.dtype() == plan.shape().dtype ? 0 : plan.shape().count()),
       values_(proxies_.owners().size()) {
   if (sums_by_hosts(plan, codec_)) proxy_level_.emplace(plan.call(), plan.board(), shards_, proxies_);
@@ -93,6 +82,17 @@ IsotropicMean::IsotropicMean(Plan& plan)
   if (!is_lossy) return;
   if (!proxies_.own.empty()) warn_of_low_rank(plan);
   means_ = memory_.emplace(plan.codec_spec(), shards_.shapes_of(proxies_.owners()), proxies_.own.size()).make_streams();
+}
+
+std::vector<IsotropicMean::Origin> IsotropicMean::find_origins() const {
+  const std::vector<ElementRange> arrays = plan_.matrices().arrays_in({0, plan_.matrices().count()});
+  const std::size_t first = shards_.of(plan_.team().rank).offset;
+  std::vector<Origin> origins;
+  for (const Matrices::Matrix& block : blocks_) {
+    const auto array = std::ranges::upper_bound(arrays, first + block.offset, {}, &ElementRange::end);
+    origins.push_back({static_cast<std::size_t>(array - arrays.begin()), array->count / block.columns});
+  }
+  return origins;
 }
 
 Task IsotropicMean::run(SumRequest request, std::span<const float> kept_shares) {
@@ -186,7 +186,10 @@ void IsotropicMean::flatten(std::byte* shard, std::span<float> residual) {
   const Stopwatch watch(plan_.call().time.reduce);
   const Threads at_least(threads_to_flatten(plan_.team(), shards_.of(plan_.team().rank).count));
   share_work(blocks_.size(), [&](std::size_t i) {
-    flatten_block(shards_.dtype(), shard, blocks_[i], kept_shares_.empty() ? 0 : kept_shares_[array_of_block_[i]]);
+    Flattening how;
+    if (!kept_shares_.empty())
+      how = {sparing_steps(origins_[i].rows, blocks_[i].columns), kept_shares_[origins_[i].number]};
+    flatten_block(shards_.dtype(), shard, blocks_[i], how);
   });
   // An owner encodes only results, so its residual is flat already. Flattening would blow that rounding up.
   const std::span<float> own = part_of(residual, plan_.team().rank);

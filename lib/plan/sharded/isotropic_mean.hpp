@@ -24,8 +24,9 @@ class IsotropicMean {
   /// Replaces `changes`, which have the plan's shape, as a part of a call that has begun on the plan. If a codec
   /// compresses, changes of 2¹⁰⁰ and more count as infinite, since their sums might be.
   ///
-  /// `kept_shares` says for each of the plan's arrays how much the owner keeps of what orthogonalising drops. The span
-  /// must outlive the coroutine. If it is empty, the owner keeps nothing.
+  /// `kept_shares` says for each of the plan's arrays how much the owner keeps of what orthogonalising drops. Narrow
+  /// matrices then get only sparing_steps(). The span must outlive the coroutine. If it is empty, all matrices are
+  /// flattened fully.
   Task run(SumRequest request, std::span<const float> kept_shares);
 
   /// The memory of a codec that learns from call to call. That memory is of use only on this rank of this team.
@@ -34,6 +35,13 @@ class IsotropicMean {
   [[nodiscard]] CoroutineHome& home() noexcept { return plan_.home(); }
 
  private:
+  /// The array in which a block lies.
+  struct Origin {
+    std::size_t number;
+    std::size_t rows;
+  };
+
+  [[nodiscard]] std::vector<Origin> find_origins() const;
   [[nodiscard]] std::span<float> floats(std::byte* values) const noexcept {
     return {reinterpret_cast<float*>(values), plan_.shape().count()};
   }
@@ -56,8 +64,8 @@ class IsotropicMean {
   std::optional<ShardMemory> memory_;     // It is empty if nothing is compressed.
   ShardMemory::Streams means_;            // These streams carry the all-gather.
   std::vector<Matrices::Matrix> blocks_;  // This rank's shard has these blocks.
-  std::vector<std::size_t> array_of_block_;
-  std::vector<float> staged_;  // It is empty if the shards have the plan's type.
+  std::vector<Origin> origins_;           // Each block has one.
+  std::vector<float> staged_;             // It is empty if the shards have the plan's type.
 
   // These fields belong to the call under way.
   std::vector<std::byte*> values_;  // The values of each of Proxies::owners() lie here.

@@ -58,6 +58,21 @@ TEST_CASE("a flattened matrix is that of the formulas, for any sides and ranks, 
   }
 }
 
+TEST_CASE("a narrow matrix that is spared gets fewer steps, by its shorter side") {
+  struct Case {
+    std::size_t rows, columns;
+    int steps;
+  };
+  for (const Case each : {Case{8, 9, 2}, {300, 64, 2}, {65, 70, 3}, {128, 130, 3}, {131, 129, 4}, {257, 257, 5}}) {
+    std::vector<float> found = matrix_of(each.rows, each.columns, 60);
+    std::vector<double> wanted(found.begin(), found.end());
+    flatten_plainly(wanted, each.columns, each.steps);
+    flatten_spectrum(found, each.columns, {.steps = sparing_steps(each.rows, each.columns)});
+    CAPTURE(each.rows);
+    CHECK(relative_error(found, wanted) < kTolerance);
+  }
+}
+
 TEST_CASE("a kept share leads in a straight line from the orthogonalised matrix to the given one") {
   const std::vector<float> given = matrix_of(48, 47, 3);
   const std::vector<float> flat = flattened(given, 47);
@@ -65,7 +80,7 @@ TEST_CASE("a kept share leads in a straight line from the orthogonalised matrix 
     std::vector<double> wanted(given.size());
     for (std::size_t i = 0; i < given.size(); ++i) wanted[i] = static_cast<double>(std::lerp(flat[i], given[i], share));
     std::vector<float> found = given;
-    flatten_spectrum(found, 47, share);
+    flatten_spectrum(found, 47, {.kept_share = share});
     CHECK(relative_error(found, wanted) < 1e-6);
   }
 }

@@ -35,7 +35,7 @@ def _newton_schulz(matrix: torch.Tensor) -> torch.Tensor:
     if matrix.shape[0] > matrix.shape[1]:
         return _newton_schulz(matrix.T).T
     q = matrix / (matrix.norm() + TINY)
-    for _ in range(5):
+    for _ in range(2 + sum(len(matrix) > side for side in (64, 128, 256))):
         gram = q @ q.T
         q = 3.4445 * q + (2.0315 * gram @ gram - 4.775 * gram) @ q
     return q
@@ -114,12 +114,13 @@ class OuterSteps(Exchange):
         self.largest_beta = MOMENTUM * (min(relative_length / 0.8, 1) if fade else 1)
         rate = RATE * (1 + MOMENTUM) / (1 + self.largest_beta)
         largest_bound = float(self._bound(torch.tensor(float(len(models))), torch.tensor(1.0)))
-        shares = 1.3 * fade / (self.gains * (RATE * min(1 / (1 - MOMENTUM), largest_bound) if self.lengths else rate))
+        share = 1.3 * fade * min(4 / self.ranks, 1)
+        shares = share / (self.gains * (RATE * min(1 / (1 - MOMENTUM), largest_bound) if self.lengths else rate))
         self.lengths.append(length)
-        for tensor, share in zip(self.layout.tensors(mean).values(), shares.clamp(max=1), strict=True):
+        for tensor, kept in zip(self.layout.tensors(mean).values(), shares.clamp(max=1), strict=True):
             matrix = tensor.view(len(tensor), -1)
             if min(matrix.shape) >= 8:
-                matrix.copy_(self.flattened(matrix).lerp(matrix, share))
+                matrix.copy_(self.flattened(matrix).lerp(matrix, kept))
         mean = through_codec(mean, self._owners_residual)
 
         mean_squares = self.sums(mean**2)

@@ -54,6 +54,12 @@ class Oracle {
 
   Oracle& without_blend() {
     blends_ = false;
+    return flattening(1, 5);
+  }
+  /// Each matrix is cut into equal pieces of rows, which get so many Newton-Schulz steps.
+  Oracle& flattening(std::size_t pieces, int steps) {
+    pieces_ = pieces;
+    steps_ = steps;
     return *this;
   }
   /// The fragments have equally many arrays.
@@ -62,7 +68,8 @@ class Oracle {
       const double fade = blends_ ? std::max(1 - age_ / 180.0, 0.0) : 0;
       age_ += std::min(every, 30);
       const double largest_bound = 1 + (ranks - 1) * std::min({ranks - 1.0, every / 15.0, 2.0});
-      find_means(ranks, period, 1.3 * fade / (exchanges_ == 0 ? 1.2 * 1.65 : 1.2 * std::min(1 / 0.35, largest_bound)));
+      const double share = 1.3 * fade * std::min(4.0 / ranks, 1.0);
+      find_means(ranks, period, share / (exchanges_ == 0 ? 1.2 * 1.65 : 1.2 * std::min(1 / 0.35, largest_bound)));
       const std::size_t each = arrays_.size() / lengths_.size();
       for (std::size_t k = 0; k < lengths_.size(); ++k) {
         const std::span<Array> fragment = std::span(arrays_).subspan(k * each, each);
@@ -138,7 +145,8 @@ class Oracle {
       }
       if (std::min(model_[k][0], model_[k][1]) < 8) continue;
       Doubles flat = array.m;
-      flatten_plainly(flat, model_[k][1]);
+      for (std::size_t first = 0, piece = flat.size() / pieces_; first < flat.size(); first += piece)
+        flatten_plainly(std::span(flat).subspan(first, piece), model_[k][1], steps_);
       for (std::size_t i = 0; i < flat.size(); ++i)
         array.m[i] = std::lerp(flat[i], array.m[i], std::min(share_at_unit_gain / array.gain, 1.0));
     }
@@ -148,6 +156,8 @@ class Oracle {
   Doubles lengths_;  // For each fragment: the sum over the earlier exchanges.
   std::vector<Array> arrays_;
   bool blends_ = true;
+  std::size_t pieces_ = 1;
+  int steps_ = 2;  // Most models here have only narrow matrices.
   int age_ = 0;
   int exchanges_ = 0;
 };
@@ -191,6 +201,12 @@ TEST_CASE("the kept share fades, and only early short moves damp the momentum") 
 TEST_CASE("under blend=off nothing is damped, and nothing is kept") {
   const Doubles wanted = Oracle(small_model()).without_blend().train(3, {0, kPeriods}, 30).common();
   CHECK(relative_error(trained(3, "node=off outer=adaptive:blend=off", small_model(), 30), wanted) < 1e-4);
+}
+
+TEST_CASE("the pieces of a matrix get the Newton-Schulz steps of the whole matrix") {
+  const Sides model = {{128, 256}};
+  const Doubles wanted = Oracle(model).flattening(2, 3).train(2, {0, kPeriods}, 30).common();
+  CHECK(relative_error(trained(2, "node=off", model, 30), wanted) < 1e-4);
 }
 
 TEST_CASE("a matrix that all ranks move along one direction gets at least as far as under a plain mean") {

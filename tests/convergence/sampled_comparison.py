@@ -52,10 +52,19 @@ def main() -> None:
     gradient = fresh_gradients()
     steps = [gradient() for _ in range(RANKS)]
     memory = peak_mib()
-    for title, given in (f"{RANKS} gradients", steps), ("a function", gradient):
+    seconds = []
+
+    def timed_gradient() -> dict[str, torch.Tensor]:
+        begin = time.monotonic()
+        result = gradient()
+        seconds.append(time.monotonic() - begin)
+        return result
+
+    for title, given in (f"{RANKS} gradients", steps), ("a function", timed_gradient):
         start = time.monotonic()
         codecs = [row.codec for row in gossamer.compare_codecs(given, ranks=RANKS)]
         print(f"{title}, {len(codecs)} codecs: {time.monotonic() - start:.0f} s, {peak_mib() - memory:.0f} MiB more")
+    print(f"the function's own {len(seconds)} calls took {sum(seconds):.0f} s of that")
     print_deviations(steps, CODECS, calls=16)
     print_deviations(steps, codecs, calls=2)
 

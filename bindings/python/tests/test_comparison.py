@@ -10,6 +10,7 @@ import subprocess
 import sys
 import tempfile
 import unittest
+import weakref
 from unittest import mock
 
 import numpy
@@ -210,6 +211,17 @@ class Gradients(unittest.TestCase):
         given = steps(2)
         compare_codecs(given, "int4", ranks=2, calls=2)
         numpy.testing.assert_array_equal(given[0]["weight"], steps(1)[0]["weight"])
+
+    def test_of_a_function_are_freed_before_it_makes_the_next(self):
+        make, made, alive = fresh(), [], []
+
+        def gradient():
+            alive.append(sum(each() is not None for each in made))
+            made.append(weakref.ref(array := make()))
+            return {"weight": array}
+
+        compare_codecs(gradient, "int8", ranks=2, calls=2)
+        self.assertEqual(alive, [0, 0, 0, 0])
 
     def test_give_the_same_figures_in_all_forms(self):
         array = steps(1)[0]["weight"]

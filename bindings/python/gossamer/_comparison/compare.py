@@ -77,9 +77,11 @@ def compare_codecs(
         _expect_known(spec)
     steps, progress, rows = steps_of(gradients, ranks * calls), _Progress(), []
     with contextlib.closing(Comparison(ranks, calls, steps.most, sample or 0)) as comparison:
-        for number, step in enumerate(steps.each, 1):
-            progress.show(f"gradient {number} of {steps.most}")
+        numbers = itertools.count(1)
+        for step in steps.each:
+            progress.show(f"gradient {next(numbers)} of {steps.most}")
             comparison.add(list(arrays_of(step)))
+            del step  # A whole gradient would otherwise stay while the next one is made, also under enumerate().
         for number, spec in enumerate(specs, 1):
             title = f"codec {number} of {len(specs)}, {spec}"
             rows.append(comparison.run(spec, lambda call: progress.show(f"{title}: call {call + 1}")))

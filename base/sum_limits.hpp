@@ -19,6 +19,8 @@ inline constexpr double kCopiedBytesPerSecond = 100e6;
 inline constexpr std::size_t kMostGatheringRanks = 64;
 /// The data in the records of all ranks together. A slow network takes as long for these bytes as for a step.
 inline constexpr std::size_t kMostGatheredBytes = std::size_t{32} << 10;
+/// Records with more data than this, of all ranks together, are relayed by a job. Without a job each step copies them.
+inline constexpr std::size_t kMaxRelayedBytes = std::size_t{2} << 10;
 /// The data in a record that is merged.
 inline constexpr std::size_t kMostMergedBytes = 512;
 /// A rank exchanges records with so many peers in one step.

@@ -164,18 +164,12 @@ bool Piggyback::try_to_gather(Call& call, Records records, std::size_t used) noe
 }
 
 void Piggyback::begin_gather(Call& call, Records records, std::size_t used) {
-  for (Step& step : steps_) {
-    for (Link& link : step.links) {
-      link.receive.receive(step.dimension.peers[link.digit],
-                           piggyback_tag(call, Phase::agree, step.dimension, link.digit), link.incoming);
-    }
-  }
   used_ = records_vary_ ? used : records.size;
   sums_ = std::exchange(loaded_, {});
   first_ = 0;
   share_ = sums_.size();
   step_ = 0;
-  send_along(call, steps_.front(), records);
+  begin_step(call, steps_.front(), records);
 }
 
 /// Takes the messages that have arrived, and sends those of the next step.
@@ -184,11 +178,16 @@ void Piggyback::end_step(Call& call, Records records) {
   take_along(steps_[step_], records);
   if (++step_ == steps_.size()) return;
   kernels::sum(dtype_, summands_, 1, room_for_sums_.subspan(first_, sums_.size()), nullptr);
-  send_along(call, steps_[step_], records);
+  begin_step(call, steps_[step_], records);
 }
 
-void Piggyback::send_along(Call& call, Step& step, Records records) {
+/// Later steps post no receives yet: an endpoint that awaits a single peer reads its socket without asking epoll.
+void Piggyback::begin_step(Call& call, Step& step, Records records) {
   const RankDimension& dimension = step.dimension;
+  for (Link& link : step.links) {
+    link.receive.receive(dimension.peers[link.digit], piggyback_tag(call, Phase::agree, dimension, link.digit),
+                         link.incoming);
+  }
   step.range = {first_, sums_.size()};
   step.halves = share_ > step.longest_whole;
   if (step.halves) share_ /= dimension.size;

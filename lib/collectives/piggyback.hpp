@@ -84,8 +84,8 @@ class Piggyback {
 
   [[nodiscard]] Range part_of(const Step& step, std::size_t digit) const noexcept;
   void begin_gather(Call& call, Records records, std::size_t used);
+  void begin_step(Call& call, Step& step, Records records);
   void end_step(Call& call, Records records);
-  void send_along(Call& call, Step& step, Records records);
   void take_along(Step& step, Records records);
   Bytes take_records(ByteReader& message, const RankDimension& dimension, std::size_t digit, Records records);
   Task gather_sums(Call& call, MutableBytes out);

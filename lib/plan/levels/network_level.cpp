@@ -39,7 +39,10 @@ bool may_sum_records_at_once(const NetworkLevel::Setup& setup, const std::vector
   if (setup.unregistered != nullptr || setup.algorithm != Algorithm::gathered || setup.shape.count() == 0) return false;
   // A topology's own dimensions may cross hosts last, where a piggyback has the most records.
   const bool has_cheap_order = dimensions.size() == 1 || &dimensions != &team.dimensions;
-  return has_cheap_order && !merges_records(ranks_of(dimensions)) && !team.config.survives && !team.config.shrinks;
+  const bool has_cheap_copies =
+      dimensions.size() == 1 || setup.shape.bytes() * ranks_of(dimensions) <= limits::kMaxRelayedBytes;
+  return has_cheap_order && has_cheap_copies && !merges_records(ranks_of(dimensions)) && !team.config.survives &&
+         !team.config.shrinks;
 }
 
 /// Returns null if the headers travel alone. Any call without a tensor may meet a call whose sum rides.

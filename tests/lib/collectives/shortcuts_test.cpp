@@ -1,5 +1,6 @@
 #include <doctest/doctest.h>
 
+#include "base/sum_limits.hpp"
 #include "tests/support/lockstep_tensor.hpp"
 
 namespace gossamer::test::shortcuts_test {
@@ -42,6 +43,19 @@ TEST_CASE("small calls on a ring take the steps of a hypercube, and between far 
     for (const std::string codec : {"identity", "int8", "topk:ratio=0.1"})
       CHECK(latencies(ranks, kFarTrip, 10007, codec) == 2);
   }
+}
+
+TEST_CASE("records of several steps can go without a job only while they are short") {
+  const auto needs_no_job = [](int ranks, std::size_t count) {
+    return LockstepTensor({"ring", ranks, {}, true}, {count}, "identity").tensors.front().plan().sums_at_once();
+  };
+  for (const int ranks : {4, 6, 8}) {
+    CAPTURE(ranks);
+    const std::size_t longest = limits::kMaxRelayedBytes / static_cast<std::size_t>(ranks) / sizeof(float);
+    CHECK(needs_no_job(ranks, longest));
+    CHECK_FALSE(needs_no_job(ranks, longest + 1));
+  }
+  CHECK(needs_no_job(3, limits::kMaxRelayedBytes / sizeof(float) / 2));  // Three ranks take one step.
 }
 
 TEST_CASE("large calls follow the topology, and so do lossy codecs between near hosts") {

@@ -1,8 +1,12 @@
 """Makes a site of the Markdown pages and the C headers as they are: scripts/site.sh runs Sphinx with this."""
 
+import functools
 import re
 
+from pygments.filter import simplefilter
+from pygments.lexers import get_lexer_by_name
 from pygments.lexers.special import TextLexer
+from pygments.token import Comment
 
 project = "Gossamer"
 extensions = ["myst_parser"]
@@ -12,7 +16,6 @@ include_patterns = ["README.md", "CHANGELOG.md", "docs/**", "examples/*/README.m
 include_patterns += ["include/gossamer/*.h"]
 exclude_patterns = [".git", "build", "out"]
 myst_heading_anchors = 4  # links to headings work as on a git host
-suppress_warnings = ["misc.highlighting_failure"]  # "…" in an example is no C
 smartquotes = False  # readers copy quotes and dashes into their programs
 add_function_parentheses = False
 highlight_language = "none"  # of blocks that name no language
@@ -89,7 +92,15 @@ def read_source(app, page, source):
         source[0] += toctree([page.rpartition("/")[2] + "/*"])
 
 
+@simplefilter
+def omissions(self, lexer, tokens, options):
+    """Marks the "…" in an example as a comment. As an error it would leave the whole example without colours."""
+    return ((Comment if text == "…" else kind, text) for kind, text in tokens)
+
+
 def setup(app):
     for language in ("config", "csv"):
         app.add_lexer(language, TextLexer)
+    for language in ("c", "cpp", "fortran", "python"):
+        app.add_lexer(language, functools.partial(get_lexer_by_name, language, filters=[omissions()]))
     app.connect("source-read", read_source)

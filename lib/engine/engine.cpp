@@ -452,11 +452,13 @@ void Engine::wait(Job& job) {
   if (has_more) work_available_.notify_one();
 }
 
-std::optional<int> Engine::wait_while_answered(Job& job, double seconds, bool awaits_own_calls) {
+std::optional<int> Engine::wait_while_answered(Job& job, double seconds, bool awaits_own_calls,
+                                               FunctionRef<bool()> is_hopeless) {
   const Clock::time_point start = Clock::now();
   std::optional<int> silent;
   const auto is_stuck = [&] {
     silent.reset();
+    if (is_hopeless && !halted_ && is_hopeless()) seconds = 0;
     if (awaits_own_calls && seconds_since(start) < seconds) return false;
     for (const Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
       if (!is_other_rank(wait->transfer_.peer)) continue;

@@ -104,8 +104,9 @@ class Engine {
   void wait(Job& job);
   /// Like wait(), but returns early if no awaited rank has answered for `seconds` while this thread drives. It then
   /// returns one of those ranks, and the timeout begins anew. A job that only waits for further calls of this rank gets
-  /// that time only if it `awaits_own_calls`.
-  std::optional<int> wait_while_answered(Job& job, double seconds, bool awaits_own_calls = false);
+  /// that time only if it `awaits_own_calls`. If `is_hopeless`, which the driving thread asks, no rank gets any time.
+  std::optional<int> wait_while_answered(Job& job, double seconds, bool awaits_own_calls = false,
+                                         FunctionRef<bool()> is_hopeless = {});
   /// Submits `body` as a job, waits for it and throws its failure.
   void run(CoroutineHome& home, Task body);
   /// Runs `work` as the driving thread and returns its result, if the engine works and has no job. Otherwise returns

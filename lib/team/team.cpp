@@ -4,6 +4,7 @@
 #include <set>
 
 #include "gossamer/gossamer.h"
+#include "lib/engine/tag.hpp"
 #include "lib/gossip/survivors.hpp"
 #include "lib/team/proxies.hpp"
 #include "transport/carrier.hpp"
@@ -44,9 +45,14 @@ void Team::disconnect() noexcept {
 
 /// The silent rank may be late. Or it starts this call only after this rank's next call: then it must not reach its own
 /// timeout first, and the program must not stall in every call.
-void Team::finish_at_start(Job& job) const {
+///
+/// Notices tell whether ranks start their calls in different orders. A rank that waits shows its neighbours the call's
+/// number and tensor. If a neighbour shows that number with another tensor, or has given up, waiting is of no use.
+void Team::finish_at_start(Job& job, std::string_view tensor) const {
   constexpr double kQuietSeconds = 10;
+  constexpr std::uint64_t kHasGivenUp = UINT64_MAX;
   if (has_stalled_at_start_) return;
+  const std::uint64_t number = ++calls_at_start_;
   const TimeBlocked::Span blocked(observations->blocked);
   const double longest = 0.75 * config.call_timeout_seconds;
   const double quiet = std::min(longest / 2, kQuietSeconds);
@@ -57,8 +63,15 @@ void Team::finish_at_start(Job& job) const {
              " s, since messages go by MPI, which allows no progress thread. If that rank first needs this rank's ",
              "next call, write progress=polling, or ask MPI for MPI_THREAD_MULTIPLE");
   }
-  if (!engine->wait_while_answered(job, longest - quiet)) return;
+  const std::uint64_t mine = number << 32 | Tag::id_of(tensor);
+  const auto disagrees = [&](std::uint64_t theirs) {
+    return theirs == kHasGivenUp || (theirs >> 32 == number && theirs != mine);
+  };
+  const auto do_orders_differ = [&] { return std::ranges::any_of(endpoint->notices(), disagrees); };
+  endpoint->post_notice(mine);
+  if (!engine->wait_while_answered(job, longest - quiet, false, do_orders_differ)) return;
   has_stalled_at_start_ = true;
+  endpoint->post_notice(kHasGivenUp);
   log.warn("from now on non-blocking calls return at once, and move only inside goss_ functions. So all ranks must ",
            "wait for a call before a blocking MPI call, or all after it");
 }

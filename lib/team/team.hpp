@@ -54,7 +54,7 @@ class Team {
 
   /// Under Config::finishes_at_start nothing moves between the program's calls. A rank might then wait in MPI for a
   /// rank that waits for this job. So the caller of a non-blocking call does the job at once.
-  void finish_at_start(Job& job) const;
+  void finish_at_start(Job& job, std::string_view tensor) const;
   /// Waits for the job while other ranks answer, and otherwise ends the team.
   void abandon(Job& job) const noexcept;
 
@@ -130,7 +130,8 @@ class Team {
 
   [[nodiscard]] std::vector<int> ranks_cut_off() const;
 
-  // Order of memory: these two flags publish no data, and need no order.
+  // Order of memory: these three publish no data, and need no order.
+  mutable std::atomic<std::uint32_t> calls_at_start_{0};
   mutable std::atomic<bool> has_warned_at_start_{false};
   mutable std::atomic<bool> has_stalled_at_start_{false};
   mutable std::mutex team_call_mutex_;  // A TeamCall holds this mutex, and counts itself in the next field.

@@ -185,6 +185,32 @@ static void order_of_starts(void) {
   destroy(&model);
 }
 
+/* Rank 0 starts two sums in another order than the other ranks, some of which are not its neighbours. No rank is late,
+ * so none may wait out the time that a late rank gets. */
+static void order_of_sums(const char* config) {
+  Model model = model_with(config);
+  const size_t count = 2000;
+  float bias[2000] = {1};
+  goss_tensor* tensor = NULL;
+  goss_request* requests[2];
+  OK(goss_tensor_create(model.comm, "bias", GOSS_FLOAT32, 1, &count, NULL, &tensor));
+  if (rank == 0) OK(goss_iallreduce(tensor, bias, GOSS_SUM, &requests[1]));
+  OK(goss_iallreduce(model.tensor, model.values, GOSS_SUM, &requests[0]));
+  if (rank != 0) OK(goss_iallreduce(tensor, bias, GOSS_SUM, &requests[1]));
+  OK(goss_wait_all(2, requests));
+  TRUE(model.values[COUNT - 1] == (float)size && bias[0] == (float)size);
+  goss_tensor_destroy(tensor);
+  destroy(&model);
+}
+
+static void order_of_sums_by_messages(void) {
+  order_of_sums("transport==mpi node==off topology==ring shortcuts==off timeout==100000");
+}
+
+static void order_of_sums_on_hosts(void) {
+  order_of_sums("transport==mpi node==2 timeout==100000");
+}
+
 /* A call that all ranks have started ends as usual. A call that the other ranks never start ends the communicator. */
 static void abandon(void) {
   Model model = model_with("timeout==100000");
@@ -286,6 +312,8 @@ int main(int argc, char** argv) {
                 {"order_of_waits", order_of_waits},
                 {"late_rank", late_rank},
                 {"order_of_starts", order_of_starts},
+                {"order_of_sums_by_messages", order_of_sums_by_messages},
+                {"order_of_sums_on_hosts", order_of_sums_on_hosts},
                 {"abandon", abandon},
                 {"departure", departure},
                 {"reasons", reasons},

@@ -46,6 +46,8 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   void abandon(Transfer& transfer) noexcept override;
   void halt() noexcept override { linger_seconds_ = 0; }
   void announce_failure() noexcept override;
+  void post_notice(std::uint64_t notice) override;
+  [[nodiscard]] std::vector<std::uint64_t> notices() const override { return packets_.notices(); }
   [[nodiscard]] Received received_from(int peer) const noexcept override;
   std::optional<int> take_lost_peer() noexcept override;
   [[nodiscard]] std::string_view failure() const noexcept override { return failure_; }
@@ -172,6 +174,16 @@ void MpiEndpoint::announce_failure() noexcept {
     if (!packets_.is_broken() && channel_.obstacle().empty()) packets_.say_farewell(true);
   } catch (const std::exception&) {
     // The peers then wait for their timeout.
+  }
+}
+
+void MpiEndpoint::post_notice(std::uint64_t notice) {
+  const std::unique_lock lock = channel_.lock();
+  if (!failure_.empty() || !channel_.obstacle().empty()) return;
+  try {
+    packets_.post_notice(notice);
+  } catch (const std::exception& error) {
+    failure_ = error.what();  // The next progress() fails all transfers.
   }
 }
 

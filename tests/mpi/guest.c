@@ -185,8 +185,8 @@ static void order_of_starts(void) {
   destroy(&model);
 }
 
-/* Rank 0 starts two sums in another order than the other ranks, some of which are not its neighbours. No rank is late,
- * so none may wait out the time that a late rank gets. */
+/* The halves of a ring start two sums in different orders, which the rank in the middle of a half cannot see from its
+ * neighbours' calls. No rank is late, so none may wait out the time that a late rank gets. */
 static void order_of_sums(const char* config) {
   Model model = model_with(config);
   const size_t count = 2000;
@@ -194,9 +194,9 @@ static void order_of_sums(const char* config) {
   goss_tensor* tensor = NULL;
   goss_request* requests[2];
   OK(goss_tensor_create(model.comm, "bias", GOSS_FLOAT32, 1, &count, NULL, &tensor));
-  if (rank == 0) OK(goss_iallreduce(tensor, bias, GOSS_SUM, &requests[1]));
+  if (rank < size / 2) OK(goss_iallreduce(tensor, bias, GOSS_SUM, &requests[1]));
   OK(goss_iallreduce(model.tensor, model.values, GOSS_SUM, &requests[0]));
-  if (rank != 0) OK(goss_iallreduce(tensor, bias, GOSS_SUM, &requests[1]));
+  if (rank >= size / 2) OK(goss_iallreduce(tensor, bias, GOSS_SUM, &requests[1]));
   OK(goss_wait_all(2, requests));
   TRUE(model.values[COUNT - 1] == (float)size && bias[0] == (float)size);
   goss_tensor_destroy(tensor);

@@ -114,7 +114,7 @@ class Endpoint {
   /// For any thread, where no control connection can tell of a long wait: shows all peers a number, in place of the
   /// last one. An endpoint that cannot send now does nothing.
   virtual void post_notice(std::uint64_t /*notice*/) {}
-  /// The last notice of each peer that has posted one, as far as progress() has read.
+  /// For any thread: the last notice of each peer that has posted one, as far as progress() has read.
   [[nodiscard]] virtual std::vector<std::uint64_t> notices() const { return {}; }
   /// Whether a receive may read the sender's memory even after the sender has halted. The sender's program may have
   /// changed that memory by then. The answer stays the same from the last connect() on.

@@ -50,6 +50,7 @@ void Team::disconnect() noexcept {
 /// number and tensor. If a neighbour shows that number with another tensor, or has given up, waiting is of no use.
 void Team::finish_at_start(Job& job, std::string_view tensor) const {
   constexpr double kQuietSeconds = 10;
+  constexpr std::uint64_t kWaitsNoMore = 0;
   constexpr std::uint64_t kHasGivenUp = UINT64_MAX;
   if (has_stalled_at_start_) return;
   const std::uint64_t number = ++calls_at_start_;
@@ -69,11 +70,13 @@ void Team::finish_at_start(Job& job, std::string_view tensor) const {
   };
   const auto do_orders_differ = [&] { return std::ranges::any_of(endpoint->notices(), disagrees); };
   endpoint->post_notice(mine);
-  if (!engine->wait_while_answered(job, longest - quiet, false, do_orders_differ)) return;
+  const bool gives_up = engine->wait_while_answered(job, longest - quiet, false, do_orders_differ).has_value();
+  endpoint->post_notice(gives_up ? kHasGivenUp : kWaitsNoMore);
+  if (!gives_up) return;
   has_stalled_at_start_ = true;
-  endpoint->post_notice(kHasGivenUp);
   log.warn("from now on non-blocking calls return at once, and move only inside goss_ functions. So all ranks must ",
-           "wait for a call before a blocking MPI call, or all after it");
+           "wait for a call before a blocking MPI call, or all after it",
+           do_orders_differ() ? ". A neighbour has started another call, or has stopped waiting" : "");
 }
 
 void Team::abandon(Job& job) const noexcept try {

@@ -171,6 +171,29 @@ static void late_rank(void) {
   destroy(&model);
 }
 
+/* Each of two ranks is late once, while the other waits in its first non-blocking call. Their orders do not differ. */
+static void late_in_turn(void) {
+  Model model = model_with("transport==mpi node==off timeout==100000");
+  const size_t count = 2000;
+  float bias[2000] = {1};
+  goss_tensor* tensor = NULL;
+  goss_request* request = NULL;
+  OK(goss_tensor_create(model.comm, "bias", GOSS_FLOAT32, 1, &count, NULL, &tensor));
+  if (rank == 1) sleep(11);
+  rank == 1 ? sum_blocking(&model) : sum_polling(&model);
+  if (rank == 0) sleep(11);
+  OK(goss_iallreduce(tensor, bias, GOSS_SUM, &request));
+  if (rank == 1) {
+    int done = 0;
+    OK(goss_test(&request, &done));
+    TRUE(done);
+  }
+  OK(goss_wait(&request));
+  TRUE(bias[0] == (float)size);
+  goss_tensor_destroy(tensor);
+  destroy(&model);
+}
+
 /* One rank starts a sum before a barrier of MPI, and the other ranks after it. */
 static void order_of_starts(void) {
   Model model = model_with("transport==mpi node==off timeout==4");
@@ -311,6 +334,7 @@ int main(int argc, char** argv) {
                 {"other_thread", other_thread},
                 {"order_of_waits", order_of_waits},
                 {"late_rank", late_rank},
+                {"late_in_turn", late_in_turn},
                 {"order_of_starts", order_of_starts},
                 {"order_of_sums_by_messages", order_of_sums_by_messages},
                 {"order_of_sums_on_hosts", order_of_sums_on_hosts},

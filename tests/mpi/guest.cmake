@@ -14,6 +14,7 @@ foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
   add_mpi_test(guest.ends ${flavour} 2 ${program} single halo_in_step late_rank order_of_starts abandon departure reasons)
   add_mpi_test(guest.orders ${flavour} 6 ${program} single order_of_sums_by_messages order_of_sums_on_hosts)
   add_mpi_test(guest.late_of_three ${flavour} 3 ${program} single late_rank)
+  add_mpi_test(guest.late_in_turn ${flavour} 2 ${program} single late_in_turn)
   add_mpi_test(guest.gossip ${flavour} 3 ${program} multiple gossip_at_finalize)
 
   add_mpi_program(guest_late mpi/guest_late.c ${flavour})

@@ -47,7 +47,7 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   void halt() noexcept override { linger_seconds_ = 0; }
   void announce_failure() noexcept override;
   void post_notice(std::uint64_t notice) override;
-  [[nodiscard]] std::vector<std::uint64_t> notices() const override { return packets_.notices(); }
+  [[nodiscard]] std::vector<std::uint64_t> notices() const override;
   [[nodiscard]] Received received_from(int peer) const noexcept override;
   std::optional<int> take_lost_peer() noexcept override;
   [[nodiscard]] std::string_view failure() const noexcept override { return failure_; }
@@ -185,6 +185,11 @@ void MpiEndpoint::post_notice(std::uint64_t notice) {
   } catch (const std::exception& error) {
     failure_ = error.what();  // The next progress() fails all transfers.
   }
+}
+
+std::vector<std::uint64_t> MpiEndpoint::notices() const {
+  const std::unique_lock lock = channel_.lock();
+  return packets_.notices();
 }
 
 Received MpiEndpoint::received_from(int peer) const noexcept {

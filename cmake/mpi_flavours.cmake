@@ -13,6 +13,7 @@ function(gossamer_add_mpi flavour wrapper)
   list(TRANSFORM folders REPLACE "^-I" "")
   list(FILTER definitions INCLUDE REGEX "^-D.")
   list(FILTER link INCLUDE REGEX "^(-L|-l|-Wl,)")
+  list(FILTER link EXCLUDE REGEX "[$]")  # Intel MPI 2021.19 prints the run path "$:$/..", which Ninja cannot parse.
   add_library(mpi_${flavour} INTERFACE)
   target_include_directories(mpi_${flavour} SYSTEM INTERFACE ${folders})
   target_compile_definitions(mpi_${flavour} INTERFACE ${definitions})

@@ -25,8 +25,8 @@ provide() {
   chmod +x "$build/bin/$1"
 }
 
-# prepare_conda and prepare_intel set the folder `build`, the MPI's `name`, the `variables` that its programs need, and
-# ctest's arguments for the tests that are `left_out`.
+# prepare_conda and prepare_intel set the folder `build`, the MPI's `name` and `library`, the `variables` that its
+# programs need, and ctest's arguments for the tests that are `left_out`.
 prepare_conda() {
   local openmpi mpich
   openmpi=$(newest_of_conda openmpi=5)
@@ -39,24 +39,25 @@ prepare_conda() {
   provide mpirun.openmpi "${openmpi@Q}/bin/mpirun"
   provide mpicc.mpich "${mpich@Q}/bin/mpicc" "-Wl,-rpath,${mpich@Q}/lib"
   provide mpicc.abi "${mpich@Q}/bin/mpicc_abi" "-Wl,-rpath,${mpich@Q}/lib"
-  provide mpifort.mpich "${mpich@Q}/bin/mpifort" "-Wl,-rpath,${mpich@Q}/lib"
+  # The linker of conda-forge does not find the libraries of Debian that libgossamer.so needs. The loader does.
+  provide mpifort.mpich "${mpich@Q}/bin/mpifort" "-Wl,-rpath,${mpich@Q}/lib" -Wl,--allow-shlib-undefined
   provide mpirun.mpich "${mpich@Q}/bin/mpirun"
   provide mpirun.abi "${mpich@Q}/bin/mpirun"
   variables=("PATH=$build/bin:$PATH" OMPI_CC=cc OMPI_FC=gfortran MPICH_CC=cc
     "MPICH_FC=$mpich/bin/x86_64-conda-linux-gnu-gfortran" PRTE_MCA_rmaps_default_mapping_policy=:oversubscribe)
   case $flavour in
-    openmpi) name=$("$openmpi/bin/ompi_info" --version | head -n 1 | sed 's/ v/ /') ;;
-    *) name="MPICH $("$mpich/bin/mpichversion" --version | awk '{print $NF}')" ;;
+    openmpi) name=$("$openmpi/bin/ompi_info" --version | head -n 1 | sed 's/ v/ /') library=$openmpi/lib/libmpi.so ;;
+    *) name="MPICH $("$mpich/bin/mpichversion" --version | awk '{print $NF}')" library=$mpich/lib/libmpi.so ;;
   esac
   [ "$flavour" != abi ] || name+=", standard ABI"
 }
 
 prepare_intel() {
   local intel modules
-  intel=$(newest impi-rt)
-  intel=$(with_packages "$intel" "${intel/-rt/-devel}")
+  intel=$(newest impi-devel)  # Not every version of the runtime has a package with headers.
+  intel=$(with_packages "${intel/-devel/-rt}" "$intel" --no-deps)  # Shared memory needs no libfabric.
   modules=("$intel/include/mpi/gfortran/$(gfortran -dumpversion)".*)  # PyPI's mpif90 looks in another folder
-  build=$root/build/intel_mpi
+  build=$root/build/intel_mpi library=$intel/lib/libmpi.so.12
   left_out=(-E '^survivors.mpich.warned$')  # Intel's launcher hides its options from the ranks, so no rank can warn.
   provide mpicc.mpich "${intel@Q}/bin/mpicc"
   provide mpifort.mpich "${intel@Q}/bin/mpif90" "-I${modules[0]@Q}"
@@ -86,10 +87,14 @@ exchange_preloads() (
     "$check" "$interface" "$build/tools/gossamer"
 )
 
+# Debian's mpi4py is for Debian's Open MPI, and under another launcher it takes itself for the only rank. PyPI's mpi4py
+# loads the MPI that a variable names.
+mpi4py=$(with_packages mpi4py==4.1.1 numpy)
 code=0
 for flavour in "${flavours[@]}"; do
   interface=${flavour/intel/mpich}
   if [ "$flavour" = intel ]; then prepare_intel; else prepare_conda; fi
+  variables+=("MPI4PY_PYTHON=$mpi4py/bin/python" "MPI4PY_LIBMPI=$library")
   build_tests >&2
   log=$logs/mpi-$flavour.log passed=yes
   env "${variables[@]}" ctest --test-dir "$build" --output-on-failure --no-tests=error -L "^$interface\$" \

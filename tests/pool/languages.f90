@@ -1,16 +1,16 @@
 ! The calls of languages.c, by a rank in Fortran.
 program languages
   use, intrinsic :: iso_c_binding
-  use mpi_f08
+  use mpi
   use gossamer
   use gossamer_mpi
   implicit none
   type(goss_comm) :: comm
   type(goss_request) :: request
   real, target, asynchronous :: x(2, 3)
-  integer :: rank
+  integer :: rank, ierror
 
-  call MPI_Init()
+  call MPI_Init(ierror)
   call goss_or_stop(goss_comm_create(MPI_COMM_WORLD, "timeout=60", comm))
   rank = goss_comm_rank(comm)
   call without_tensors()
@@ -20,7 +20,7 @@ program languages
   call goss_comm_destroy(comm)
   call with_steps()
   print "(a)", "Fortran: ok"
-  call MPI_Finalize()
+  call MPI_Finalize(ierror)
 contains
   subroutine refresh()
     x = (rank + 1) * reshape([1, 2, 3, 4, 5, 6], shape(x))

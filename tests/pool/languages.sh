@@ -20,7 +20,9 @@ fi
 
 link=(-L"$(dirname "$library")" -lgossamer "-Wl,-rpath,$(dirname "$library")")
 "mpicc.$flavour" -Wall -Werror -I"$sources/include" "$here/languages.c" "${link[@]}" -o c
-"mpifort.$flavour" "$sources"/bindings/fortran/gossamer{.f90,_mpi.F90} "$here/languages.f90" "${link[@]}" -o fortran
+# Intel MPI has mpi_f08 only for Intel's compilers.
+"mpifort.$flavour" ${I_MPI_ROOT:+-DGOSSAMER_MPIF_H} "$sources"/bindings/fortran/gossamer{.f90,_mpi.F90} \
+  "$here/languages.f90" "${link[@]}" -o fortran
 export GOSSAMER_LIBRARY=$library PYTHONPATH=$sources/bindings/python OMPI_MCA_rmaps_base_oversubscribe=1
 
 run() {

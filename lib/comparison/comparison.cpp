@@ -11,6 +11,7 @@
 #include "lib/collectives/all_reduce.hpp"
 #include "lib/collectives/reduction_plan.hpp"
 #include "lib/comparison/trial.hpp"
+#include "lib/team/team_call.hpp"
 
 namespace gossamer {
 namespace {

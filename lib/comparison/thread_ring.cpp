@@ -11,6 +11,7 @@
 #include "base/error.hpp"
 #include "base/quotes.hpp"
 #include "lib/config/config.hpp"
+#include "lib/team/team_call.hpp"
 
 namespace gossamer {
 namespace {

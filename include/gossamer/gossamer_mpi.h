@@ -272,9 +272,9 @@ static inline const char* goss_mpi_mistake_(MPI_Comm comm) {
   int yes = 0;
   if (comm == MPI_COMM_NULL) return "mpi_comm is MPI_COMM_NULL";
   MPI_Initialized(&yes);
-  if (!yes && needs_init) return "MPI_Init has not been called";
+  if (needs_init && !yes) return "MPI_Init has not been called";
   MPI_Finalized(&yes);
-  if (yes && needs_init) return "MPI_Finalize has been called";
+  if (needs_init && yes) return "MPI_Finalize has been called";
   MPI_Comm_test_inter(comm, &yes);
   if (yes) return "mpi_comm is an intercommunicator: make one group of its two by MPI_Intercomm_merge";
   return NULL;

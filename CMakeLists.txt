@@ -13,7 +13,8 @@ option(GOSSAMER_BUILD_TOOLS "Build the gossamer command" ${PROJECT_IS_TOP_LEVEL}
 option(GOSSAMER_BUILD_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL})
 option(GOSSAMER_BUILD_BINDINGS "Build the adapters to MPI programs" ${PROJECT_IS_TOP_LEVEL})
 option(GOSSAMER_INSTALL "Add the rules that install Gossamer" ON)
-option(GOSSAMER_WERROR "Treat warnings as errors" OFF)
+set(GOSSAMER_WERROR OFF CACHE STRING "Treat warnings as errors: ON, OFF, or AUTO for only under GCC 12")
+set_property(CACHE GOSSAMER_WERROR PROPERTY STRINGS AUTO ON OFF)
 option(GOSSAMER_ASSERTIONS "Check the invariants of the library also in an optimised build" OFF)
 set(GOSSAMER_SANITIZE "" CACHE STRING "Sanitizers to build with: address,undefined or thread")
 

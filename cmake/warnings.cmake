@@ -1,7 +1,13 @@
 # Warnings, sanitizers, and what `gossamer info` says about the build.
 add_library(gossamer_warnings INTERFACE)
+# CI keeps the code free of warnings under GCC 12. Other compilers warn of other things, also in the standard library
+# and in doctest, and that must not keep a user from running the tests.
+set(warnings_are_errors ${GOSSAMER_WERROR})
+if(GOSSAMER_WERROR STREQUAL "AUTO" AND NOT "${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^GNU 12[.]")
+  set(warnings_are_errors OFF)
+endif()
 target_compile_options(gossamer_warnings INTERFACE -Wall -Wextra -Wpedantic -Wshadow
-  $<$<BOOL:${GOSSAMER_WERROR}>:-Werror>)
+  $<$<BOOL:${warnings_are_errors}>:-Werror>)
 # GCC 12 sees overlapping copies inside std::string's operator+ (its bug 105651).
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
   target_compile_options(gossamer_warnings INTERFACE $<$<COMPILE_LANGUAGE:CXX>:-Wno-restrict>)

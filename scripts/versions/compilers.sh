@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # scripts/versions/compilers.sh [quick | COMPILER[/no-pch]…]
 # Builds the library and the command with other compilers, and compares payloads and saved states with the golden ones.
+# It takes the preset of scripts/test.sh. The public headers must compile without a warning.
 # A compiler is gcc-11, gcc-newest, clang or icpx. /no-pch builds without precompiled headers, and without optimising.
 # The default is each compiler in both ways, and quick is gcc-11. Every build gets -ffast-math, which must have no
 # effect. Prints a row of a Markdown table for each. Exit status 1 if one has failed.
@@ -36,10 +37,21 @@ choose() {
   export CC CXX CFLAGS CXXFLAGS=$CFLAGS LDFLAGS
 }
 
+# Users compile the headers with their own flags, so a warning there can stop their builds.
+# shellcheck disable=SC2086  # a list of flags
+check_headers() {
+  local mpi flags
+  mpi=$(pkg-config --variable=includedir ompi-c)
+  flags=(-fsyntax-only -Wall -Wextra -Wpedantic -Wshadow -Werror -I"$root/include" -isystem "$mpi" -include gossamer/gossamer_mpi.h)
+  "$CC" $CFLAGS -std=c99 "${flags[@]}" -x c - <<<'#include <gossamer/gossamer.h>' &&
+    "$CXX" $CFLAGS -std=c++20 "${flags[@]}" -x c++ - <<<'#include <gossamer/gossamer.hpp>'
+}
+
 # check FOLDER OPTION…
 check() {
-  cmake -S "$root" -B "$1" -G Ninja "${@:2}" -DCMAKE_DISABLE_FIND_PACKAGE_MPI=ON \
-    -DGOSSAMER_BUILD_EXAMPLES=OFF -DGOSSAMER_XLA=OFF &&
+  check_headers &&
+    cmake -S "$root" --preset release -B "$1" "${@:2}" -DGOSSAMER_ASSERTIONS=OFF -DCMAKE_DISABLE_FIND_PACKAGE_MPI=ON \
+      -DGOSSAMER_BUILD_EXAMPLES=OFF -DGOSSAMER_XLA=OFF &&
     cmake --build "$1" -j "$(nproc)" --target gossamer gossamer_command golden_tests -- -k 0 &&
     "$1/tests/golden_tests" && "$1/tools/gossamer" perf --ranks 3 --codec int8 --check -b 64 -e 256K -n 2 -w 1
 }

@@ -108,6 +108,8 @@ class Mixer {
   [[nodiscard]] virtual std::string warning() const { return {}; }
   /// The memory that outlives rounds and goes into `goss_tensor_save`: always the same spans.
   [[nodiscard]] virtual std::vector<std::span<float>> state() { return {}; }
+  /// Called when saved bytes have been copied into state().
+  virtual void state_loaded() noexcept {}
   /// Whether state() has what the codec has learnt from each neighbour.
   [[nodiscard]] virtual bool learns_from_neighbours() const noexcept { return false; }
   /// True: the states of earlier versions lack the first span of state(), and zeros can take its place.

@@ -450,6 +450,7 @@ void Checkpoint::take_gossip(const SavedState& saved, const Origin& from, Gossip
   std::ranges::fill(take_added_span(state, mixed_.mixer(), reader), 0.0F);
   if (fit == GossipFit::other_rank) state.own.forget_residuals();
   reader.read(state, fit == GossipFit::own ? GossipParts::all : GossipParts::common);
+  if (fit == GossipFit::own && mixed_.mixer() != nullptr) mixed_.mixer()->state_loaded();
 }
 
 }  // namespace gossamer

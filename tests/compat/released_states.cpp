@@ -138,6 +138,8 @@ std::vector<ReleasedCase> cases_to_release() {
                                    "granularity=model outer=nesterov"}) {
     cases.push_back({.call = "mix", .codec = "int4", .config = "mixing=mean " + config, .is_float64 = true});
   }
+  for (const std::string config : {"mixing=choco:gamma=0.5", "mixing=choco-push-sum:gamma=0.5 topology=exponential"})
+    cases.push_back({.call = "mix", .ranks = 4, .codec = "topk:ratio=0.1", .config = config + " on_failure=continue"});
   cases.push_back({.call = "push", .codec = "identity"});
   cases.push_back({.call = "push", .codec = "identity", .config = "mixing=pairwise", .has_results = false});
   cases.push_back({.call = "allreduce", .ranks = 4, .hosts = 2, .codec = "topk:ratio=0.05"});

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
+#include <cstdint>
 
 namespace gossamer {
 namespace {
@@ -13,6 +15,16 @@ constexpr std::array kChocoKeys = {
 
 std::unique_ptr<Mixer> make_choco(const Options& options, const MixerSetup& setup) {
   return std::make_unique<Choco>(options, setup);
+}
+
+constexpr std::size_t kWeightFloats = SavedValue<double>::kFloats;
+
+/// How surely these floats hold the weight of a term: 2 if they hold the edge's weight, 1 if they are zeros, which an
+/// estimate may have too, and 0 otherwise. Compares bits, since other floats may read as a NaN that traps.
+int likeness_to_weight(std::span<float> floats, double edge_weight) noexcept {
+  const std::uint64_t bits = SavedValue<std::uint64_t>(floats).get();
+  if (bits == 0) return 1;
+  return bits == std::bit_cast<std::uint64_t>(edge_weight) ? 2 : 0;
 }
 
 }  // namespace
@@ -30,9 +42,24 @@ Choco::Choco(const Options& options, const MixerSetup& setup)
   if (!setup.survives) return;
   const Neighbourhood around = setup.topology.at(setup.rank, 0);
   for (const Edge& edge : around.in) {
-    terms_.emplace_back(edge.rank, allocate_saved(setup.shape.count()), allocate_saved(SavedValue<double>::kFloats));
+    const std::span<float> floats = allocate_saved(kWeightFloats + setup.shape.count());
+    saved_terms_.push_back({floats, edge.weight});
+    terms_.emplace_back(edge.rank, floats.subspan(kWeightFloats), floats.first(kWeightFloats));
   }
-  terms_.emplace_back(setup.rank, estimate_, allocate_saved(SavedValue<double>::kFloats));
+  terms_.emplace_back(setup.rank, estimate_, allocate_saved(kWeightFloats));
+}
+
+/// Released versions that were built by Clang, or for aarch64, have saved each weight behind its estimate. Their states
+/// do not say so, but the weights are known, and show where they are.
+void Choco::state_loaded() noexcept {
+  int in_front = 0;
+  int behind = 0;
+  for (const SavedTerm& term : saved_terms_) {
+    in_front += likeness_to_weight(term.floats.first(kWeightFloats), term.edge_weight);
+    behind += likeness_to_weight(term.floats.last(kWeightFloats), term.edge_weight);
+  }
+  if (in_front >= behind) return;
+  for (const SavedTerm& term : saved_terms_) std::ranges::rotate(term.floats, term.floats.end() - kWeightFloats);
 }
 
 Choco::Term& Choco::term_of(int rank) noexcept {

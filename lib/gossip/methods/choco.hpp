@@ -30,6 +30,7 @@ class Choco : public CompressingMixer {
   void settle(std::span<const float> proposals) final { step_.settle(proposals); }
   [[nodiscard]] std::string describe() const final { return step_.describe(); }
   [[nodiscard]] bool has_added_span() const noexcept final { return true; }
+  void state_loaded() noexcept final;
 
   /// The keys of the method's options.
   static std::span<const Key> keys() noexcept;
@@ -57,6 +58,11 @@ class Choco : public CompressingMixer {
     std::span<float> estimate;
     SavedValue<double> weight;
   };
+  /// The saved floats of an in-neighbour's Term: its weight, then its estimate.
+  struct SavedTerm {
+    std::span<float> floats;
+    double edge_weight;  ///< The Term has this weight, or 0 before the first round and after the neighbour has failed.
+  };
   Term& term_of(int rank) noexcept;
   void add_to_sum(std::size_t i, double more) noexcept;
   void add_to_sum(double weight, std::span<const float> values, std::size_t first) noexcept;
@@ -73,6 +79,7 @@ class Choco : public CompressingMixer {
   std::span<float> sum_;       // s_i, rounded
   StepSize step_;
   std::vector<Term> terms_;  // of s_i, if neighbours may fail: one for each in-neighbour, then this rank's own
+  std::vector<SavedTerm> saved_terms_;
 };
 
 }  // namespace gossamer

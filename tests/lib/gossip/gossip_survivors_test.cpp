@@ -79,6 +79,7 @@ class SimulatedJob {
     for (const int i : survivors()) mixers_[index(i)]->end();
   }
 
+  [[nodiscard]] Mixer& mixer(int rank) const { return *mixers_[index(rank)]; }
   [[nodiscard]] double weight(int rank) const { return mixers_[index(rank)]->weight(); }
   /// The weight that the survivors lack: of each failed rank its 1, and what survivors gave to it and did not get back.
   [[nodiscard]] double lost_weight() const {
@@ -313,6 +314,35 @@ TEST_CASE("as long as no rank fails, on_failure=continue changes nothing") {
     goes_on.more = " on_failure=continue";
     INFO(setting.mixing);
     CHECK(gossip::mixed(setting, 5, 8) == gossip::mixed(goes_on, 5, 8));
+  }
+}
+
+TEST_CASE("choco loads a state with the weights before or behind the neighbours' estimates, whoever has failed") {
+  // Most values of a sparse estimate are zeros, as the weight of a failed neighbour is.
+  for (const Method& method :
+       {Method{"choco:gamma=0.3", "int8", "ring"}, Method{"choco:gamma=0.3", "topk:ratio=0.01", "ring"},
+        Method{"choco-push-sum:gamma=0.3", "topk:ratio=0.01", "exponential"}}) {
+    SimulatedJob job(method, 5, 3);
+    for (const std::vector<int>& failing : std::vector<std::vector<int>>{{}, {1}, {}}) {
+      job.round(failing);
+      for (const int rank : job.survivors()) {
+        INFO(method, ", rank ", rank, " of ", job.survivors().size());
+        std::vector<std::span<float>> terms = job.mixer(rank).state();
+        std::erase_if(terms, [](std::span<float> each) { return each.size() != SimulatedJob::kCount + 2; });
+        REQUIRE(terms.size() >= 2);
+        const auto bytes = [&] {
+          std::vector<std::byte> all;
+          for (const std::span<float> term : terms) std::ranges::copy(std::as_bytes(term), std::back_inserter(all));
+          return all;
+        };
+        const std::vector<std::byte> saved = bytes();
+        job.mixer(rank).state_loaded();
+        CHECK((bytes() == saved));
+        for (const std::span<float> term : terms) std::ranges::rotate(term, term.begin() + 2);
+        job.mixer(rank).state_loaded();
+        CHECK((bytes() == saved));
+      }
+    }
   }
 }
 

@@ -7,7 +7,12 @@ foreach(language C CXX)
   if(CMAKE_${language}_COMPILER_ID STREQUAL IntelLLVM)
     set(options -fp-model=precise -no-ftz -fimf-arch-consistency=true -Wno-overriding-option)  # Its default is fast math.
   endif()
-  add_compile_options("$<$<COMPILE_LANGUAGE:${language}>:${options};-ffp-contract=off>")
+  # Programs may trap floating-point exceptions. Unless it is told so, Clang computes `b > 0 ? a / b : 0` by dividing first.
+  set(traps)
+  if(CMAKE_${language}_COMPILER_ID MATCHES "Clang|IntelLLVM")
+    set(traps -ffp-exception-behavior=maytrap)
+  endif()
+  add_compile_options("$<$<COMPILE_LANGUAGE:${language}>:${options};-ffp-contract=off;${traps}>")
   add_link_options("$<$<LINK_LANGUAGE:${language}>:${options}>")
 endforeach()
 

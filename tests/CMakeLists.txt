@@ -83,9 +83,9 @@ target_link_libraries(gossamer_quick_tests PRIVATE quick_cases test_main gossame
 target_link_libraries(gossamer_tests PRIVATE quick_cases slow_cases test_main gossamer_simulation gossamer_gradient_files
   ${LAPACK_LIBRARY})
 add_dependencies(gossamer_tests gossamer_quick_tests)
-# The bits that must not depend on the compiler, for scripts/versions/compilers.sh.
+# The bits and the traps that must not depend on the compiler, for scripts/versions/compilers.sh.
 add_executable(golden_tests EXCLUDE_FROM_ALL compress/golden_test.cpp compress/codec_cases.cpp compat/released_test.cpp
-  compat/released_states.cpp)
+  compat/released_states.cpp compress/codec_traps_test.cpp lib/gossip/gossip_traps_test.cpp)
 target_link_libraries(golden_tests PRIVATE test_main gossamer_core)
 target_compile_options(golden_tests PRIVATE -O0)
 # libfuzzer.cpp replaces net/spare_memory.cpp, whose object the linker then does not take from the static library.

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # scripts/versions/compilers.sh [quick | COMPILER[/no-pch]…]
 # Builds the library and the command with other compilers, and compares payloads and saved states with the golden ones.
-# It takes the preset of scripts/test.sh. The public headers must compile without a warning.
+# It takes the preset of scripts/test.sh. Nothing may trap, and the public headers must compile without a warning.
 # A compiler is gcc-11, gcc-newest, clang or icpx. /no-pch builds without precompiled headers, and without optimising.
 # The default is each compiler in both ways, and quick is gcc-11. Every build gets -ffast-math, which must have no
 # effect. Prints a row of a Markdown table for each. Exit status 1 if one has failed.

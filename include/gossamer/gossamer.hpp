@@ -16,6 +16,7 @@
 #include <gossamer/gossamer.h>
 
 #include <cstddef>
+#include <cstdint>
 #include <exception>
 #include <iterator>
 #include <memory>

@@ -3,6 +3,9 @@
 #undef HWY_DISABLED_TARGETS
 #define HWY_DISABLED_TARGETS \
   (HWY_SVE | HWY_SVE2 | HWY_SVE_256 | HWY_SVE2_128 | HWY_RVV | HWY_SSSE3 | HWY_SSE4 | HWY_AVX3_DL)
+// Highway's GetIndex() depends on these sets. An unoptimised build does not inline it, and the linker would take the
+// one of another file, which may choose a kernel that this file lacks.
+#define GetIndex GetIndexOfMatrixKernel
 #undef HWY_TARGET_INCLUDE
 #define HWY_TARGET_INCLUDE "compress/low_rank/matrix_kernels.cpp"
 #include <hwy/foreach_target.h>

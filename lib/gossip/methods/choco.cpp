@@ -2,8 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <bit>
-#include <cstdint>
 
 namespace gossamer {
 namespace {
@@ -15,16 +13,6 @@ constexpr std::array kChocoKeys = {
 
 std::unique_ptr<Mixer> make_choco(const Options& options, const MixerSetup& setup) {
   return std::make_unique<Choco>(options, setup);
-}
-
-constexpr std::size_t kWeightFloats = SavedValue<double>::kFloats;
-
-/// How surely these floats hold the weight of a term: 2 if they hold the edge's weight, 1 if they are zeros, which an
-/// estimate may have too, and 0 otherwise. Compares bits, since other floats may read as a NaN that traps.
-int likeness_to_weight(std::span<float> floats, double edge_weight) noexcept {
-  const std::uint64_t bits = SavedValue<std::uint64_t>(floats).get();
-  if (bits == 0) return 1;
-  return bits == std::bit_cast<std::uint64_t>(edge_weight) ? 2 : 0;
 }
 
 }  // namespace
@@ -42,24 +30,20 @@ Choco::Choco(const Options& options, const MixerSetup& setup)
   if (!setup.survives) return;
   const Neighbourhood around = setup.topology.at(setup.rank, 0);
   for (const Edge& edge : around.in) {
-    const std::span<float> floats = allocate_saved(kWeightFloats + setup.shape.count());
-    saved_terms_.push_back({floats, edge.weight});
-    terms_.emplace_back(edge.rank, floats.subspan(kWeightFloats), floats.first(kWeightFloats));
+    const SavedChocoTerm saved{allocate_saved(SavedChocoTerm::kWeightFloats + setup.shape.count()), edge.weight};
+    saved_terms_.push_back(saved);
+    terms_.emplace_back(edge.rank, saved.estimate(), saved.weight());
   }
-  terms_.emplace_back(setup.rank, estimate_, allocate_saved(kWeightFloats));
+  terms_.emplace_back(setup.rank, estimate_, allocate_saved(SavedValue<double>::kFloats));
 }
 
-/// Released versions that were built by Clang, or for aarch64, have saved each weight behind its estimate. Their states
-/// do not say so, but the weights are known, and show where they are.
 void Choco::state_loaded() noexcept {
-  int in_front = 0;
-  int behind = 0;
-  for (const SavedTerm& term : saved_terms_) {
-    in_front += likeness_to_weight(term.floats.first(kWeightFloats), term.edge_weight);
-    behind += likeness_to_weight(term.floats.last(kWeightFloats), term.edge_weight);
-  }
-  if (in_front >= behind) return;
-  for (const SavedTerm& term : saved_terms_) std::ranges::rotate(term.floats, term.floats.end() - kWeightFloats);
+  if (terms_.empty()) return;
+  const double own_weight = terms_.back().weight.get();
+  put_weights_first(saved_terms_, [&](std::size_t i) {
+    return static_cast<double>(sum_[i]) + static_cast<double>(rest_[i]) -
+           own_weight * static_cast<double>(estimate_[i]);
+  });
 }
 
 Choco::Term& Choco::term_of(int rank) noexcept {

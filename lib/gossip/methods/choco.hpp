@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "lib/gossip/methods/choco_terms.hpp"
 #include "lib/gossip/methods/compressing_mixer.hpp"
 #include "lib/gossip/methods/step_size.hpp"
 #include "lib/gossip/saved_value.hpp"
@@ -58,11 +59,6 @@ class Choco : public CompressingMixer {
     std::span<float> estimate;
     SavedValue<double> weight;
   };
-  /// The saved floats of an in-neighbour's Term: its weight, then its estimate.
-  struct SavedTerm {
-    std::span<float> floats;
-    double edge_weight;  ///< The Term has this weight, or 0 before the first round and after the neighbour has failed.
-  };
   Term& term_of(int rank) noexcept;
   void add_to_sum(std::size_t i, double more) noexcept;
   void add_to_sum(double weight, std::span<const float> values, std::size_t first) noexcept;
@@ -79,7 +75,7 @@ class Choco : public CompressingMixer {
   std::span<float> sum_;       // s_i, rounded
   StepSize step_;
   std::vector<Term> terms_;  // of s_i, if neighbours may fail: one for each in-neighbour, then this rank's own
-  std::vector<SavedTerm> saved_terms_;
+  std::vector<SavedChocoTerm> saved_terms_;  // of the in-neighbours
 };
 
 }  // namespace gossamer

@@ -8,6 +8,7 @@
 #include <random>
 
 #include "lib/gossip/mixer.hpp"
+#include "lib/gossip/saved_value.hpp"
 #include "lib/gossip/survivors.hpp"
 #include "tests/lib/gossip/gossip_cases.hpp"
 
@@ -31,9 +32,10 @@ class SimulatedJob {
   static constexpr std::size_t kColumns = 330;
   static constexpr std::size_t kCount = kRows * kColumns;
 
-  SimulatedJob(const Method& method, int ranks, std::uint64_t seed)
+  SimulatedJob(const Method& method, int ranks, std::uint64_t seed, std::string_view weights = "auto")
       : graph_needs_(find_gossip_method(method.mixing).graph),
-        topology_(Topology::from_spec(method.topology, std::vector<Place>(static_cast<std::size_t>(ranks)))),
+        topology_(Topology::from_spec(method.topology, std::vector<Place>(static_cast<std::size_t>(ranks)),
+                                      {.weights = weights})),
         random_(seed),
         seed_(seed),
         failed_(static_cast<std::size_t>(ranks)) {
@@ -317,32 +319,56 @@ TEST_CASE("as long as no rank fails, on_failure=continue changes nothing") {
   }
 }
 
-TEST_CASE("choco loads a state with the weights before or behind the neighbours' estimates, whoever has failed") {
+TEST_CASE("choco loads a state with the weights before or behind the neighbours' estimates, also under other weights") {
+  const auto bytes_of = [](Mixer& mixer) {
+    std::vector<std::byte> all;
+    for (const std::span<float> each : mixer.state()) std::ranges::copy(std::as_bytes(each), std::back_inserter(all));
+    return all;
+  };
+  const auto load = [](Mixer& into, Mixer& from, bool has_weights_behind) {
+    const std::vector<std::span<float>> saved = from.state();
+    const std::vector<std::span<float>> memory = into.state();
+    int terms = 0;
+    for (std::size_t i = 0; i < saved.size(); ++i) {
+      const bool is_term = saved[i].size() == SimulatedJob::kCount + 2;
+      std::ranges::rotate_copy(saved[i], saved[i].begin() + (is_term && has_weights_behind ? 2 : 0), memory[i].begin());
+      terms += is_term ? 1 : 0;
+    }
+    REQUIRE(terms >= 2);
+    into.state_loaded();
+  };
   // Most values of a sparse estimate are zeros, as the weight of a failed neighbour is.
   for (const Method& method :
        {Method{"choco:gamma=0.3", "int8", "ring"}, Method{"choco:gamma=0.3", "topk:ratio=0.01", "ring"},
         Method{"choco-push-sum:gamma=0.3", "topk:ratio=0.01", "exponential"}}) {
-    SimulatedJob job(method, 5, 3);
+    SimulatedJob saving(method, 5, 3);
     for (const std::vector<int>& failing : std::vector<std::vector<int>>{{}, {1}, {}}) {
-      job.round(failing);
-      for (const int rank : job.survivors()) {
-        INFO(method, ", rank ", rank, " of ", job.survivors().size());
-        std::vector<std::span<float>> terms = job.mixer(rank).state();
-        std::erase_if(terms, [](std::span<float> each) { return each.size() != SimulatedJob::kCount + 2; });
-        REQUIRE(terms.size() >= 2);
-        const auto bytes = [&] {
-          std::vector<std::byte> all;
-          for (const std::span<float> term : terms) std::ranges::copy(std::as_bytes(term), std::back_inserter(all));
-          return all;
-        };
-        const std::vector<std::byte> saved = bytes();
-        job.mixer(rank).state_loaded();
-        CHECK((bytes() == saved));
-        for (const std::span<float> term : terms) std::ranges::rotate(term, term.begin() + 2);
-        job.mixer(rank).state_loaded();
-        CHECK((bytes() == saved));
+      saving.round(failing);
+      for (const std::string_view weights : {"auto", "lazy"}) {
+        const SimulatedJob loading(method, 5, 3, weights);
+        for (const int rank : saving.survivors()) {
+          for (const bool has_weights_behind : {false, true}) {
+            INFO(method, ", ", weights, ", rank ", rank, " of ", saving.survivors().size(), ", ", has_weights_behind);
+            load(loading.mixer(rank), saving.mixer(rank), has_weights_behind);
+            CHECK((bytes_of(loading.mixer(rank)) == bytes_of(saving.mixer(rank))));
+          }
+        }
       }
     }
+  }
+}
+
+TEST_CASE("choco finds the weights in the state of a model of zeros") {
+  for (const bool has_weights_behind : {false, true}) {
+    SimulatedJob job({"choco:gamma=0.3", "int8", "ring"}, 3, 3);
+    for (std::vector<float>& model : job.models) std::ranges::fill(model, 0.0F);
+    job.round();
+    std::vector<std::span<float>> terms = job.mixer(0).state();
+    std::erase_if(terms, [](std::span<float> each) { return each.size() != SimulatedJob::kCount + 2; });
+    REQUIRE(terms.size() == 2);
+    for (const std::span<float> term : terms) std::ranges::rotate(term, term.begin() + (has_weights_behind ? 2 : 0));
+    job.mixer(0).state_loaded();
+    for (const std::span<float> term : terms) CHECK(SavedValue<double>(term).get() == doctest::Approx(1.0 / 3));
   }
 }
 

@@ -1,0 +1,61 @@
+#include "lib/gossip/methods/choco_terms.hpp"
+
+#include <algorithm>
+#include <bit>
+#include <cmath>
+#include <cstdint>
+#include <limits>
+
+// Floats that are read in the wrong order may be a NaN, which traps. So the bits of each number are tested first.
+namespace gossamer {
+namespace {
+
+enum class WeightIs { first, last };
+using Terms = std::span<const SavedChocoTerm>;
+
+std::uint64_t weight_bits(const SavedChocoTerm& term, WeightIs place) noexcept {
+  const bool is_first = place == WeightIs::first;
+  return SavedValue<std::uint64_t>(is_first ? term.weight() : term.floats.last(SavedChocoTerm::kWeightFloats)).get();
+}
+
+bool has_edge_weight(Terms terms, WeightIs place) noexcept {
+  return std::ranges::any_of(terms, [&](const SavedChocoTerm& term) {
+    return term.edge_weight != 0 && weight_bits(term, place) == std::bit_cast<std::uint64_t>(term.edge_weight);
+  });
+}
+
+/// How far the terms are from adding up to `sum`, if their weights are in that place.
+double distance_from(FunctionRef<double(std::size_t)> sum, Terms terms, WeightIs place) noexcept {
+  constexpr std::uint32_t kExponent = 0x7f800000;
+  const std::size_t offset = place == WeightIs::first ? SavedChocoTerm::kWeightFloats : 0;
+  double distance = 0;
+  for (std::size_t i = 0; i < terms.front().estimate().size(); ++i) {
+    double rest = sum(i);
+    for (const SavedChocoTerm& term : terms) {
+      const std::uint64_t weight = weight_bits(term, place);
+      const float value = term.floats[offset + i];
+      if (weight > std::bit_cast<std::uint64_t>(1.0) || (std::bit_cast<std::uint32_t>(value) & kExponent) == kExponent)
+        return std::numeric_limits<double>::infinity();
+      rest -= std::bit_cast<double>(weight) * static_cast<double>(value);
+    }
+    distance += std::abs(rest);
+  }
+  return distance;
+}
+
+/// The graph's weights mostly tell. They do not if `weights=` has changed, or if all neighbours have failed.
+bool are_weights_last(Terms terms, FunctionRef<double(std::size_t)> sum) noexcept {
+  if (terms.empty() || has_edge_weight(terms, WeightIs::first)) return false;
+  if (has_edge_weight(terms, WeightIs::last)) return true;
+  return 2 * distance_from(sum, terms, WeightIs::last) < distance_from(sum, terms, WeightIs::first);
+}
+
+}  // namespace
+
+void put_weights_first(Terms terms, FunctionRef<double(std::size_t)> sum) noexcept {
+  if (!are_weights_last(terms, sum)) return;
+  for (const SavedChocoTerm& term : terms)
+    std::ranges::rotate(term.floats, term.floats.end() - SavedChocoTerm::kWeightFloats);
+}
+
+}  // namespace gossamer

@@ -24,6 +24,15 @@ bool has_edge_weight(Terms terms, WeightIs place) noexcept {
   });
 }
 
+/// Whether a neighbour has a share in the sum. Two small floats, if read as a weight, are far below any real one.
+bool has_any_weight(Terms terms, WeightIs place) noexcept {
+  constexpr double kSmallestWeight = 1e-6;
+  return std::ranges::any_of(terms, [&](const SavedChocoTerm& term) {
+    const std::uint64_t weight = weight_bits(term, place);
+    return weight >= std::bit_cast<std::uint64_t>(kSmallestWeight) && weight <= std::bit_cast<std::uint64_t>(1.0);
+  });
+}
+
 /// How far the terms are from adding up to `sum`, if their weights are in that place.
 double distance_from(FunctionRef<double(std::size_t)> sum, Terms terms, WeightIs place) noexcept {
   constexpr std::uint32_t kExponent = 0x7f800000;
@@ -43,11 +52,22 @@ double distance_from(FunctionRef<double(std::size_t)> sum, Terms terms, WeightIs
   return distance;
 }
 
-/// The graph's weights mostly tell. They do not if `weights=` has changed, or if all neighbours have failed.
-bool are_weights_last(Terms terms, FunctionRef<double(std::size_t)> sum) noexcept {
-  if (terms.empty() || has_edge_weight(terms, WeightIs::first)) return false;
+/// Which order has the weights, if both fit the sum, as they do if the estimates are zeros or cancel.
+bool look_like_weights_last(Terms terms) noexcept {
+  if (has_edge_weight(terms, WeightIs::first)) return false;
   if (has_edge_weight(terms, WeightIs::last)) return true;
-  return 2 * distance_from(sum, terms, WeightIs::last) < distance_from(sum, terms, WeightIs::first);
+  return has_any_weight(terms, WeightIs::last) && !has_any_weight(terms, WeightIs::first);
+}
+
+/// The sum tells, also if `weights=` has changed or an estimate has the bits of a weight. If all neighbours have
+/// failed, both orders may fit and either will do, since an estimate without a weight does not count.
+bool are_weights_last(Terms terms, FunctionRef<double(std::size_t)> sum) noexcept {
+  if (terms.empty()) return false;
+  if (has_edge_weight(terms, WeightIs::first) && !has_any_weight(terms, WeightIs::last)) return false;
+  const double first = distance_from(sum, terms, WeightIs::first);
+  const double last = distance_from(sum, terms, WeightIs::last);
+  if (2 * first < last || 2 * last < first) return last < first;
+  return look_like_weights_last(terms);
 }
 
 }  // namespace

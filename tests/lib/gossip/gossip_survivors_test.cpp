@@ -187,6 +187,39 @@ double spread(const SimulatedJob& job) {
   return worst;
 }
 
+std::vector<std::byte> bytes_of(Mixer& mixer) {
+  std::vector<std::byte> all;
+  for (const std::span<float> each : mixer.state()) std::ranges::copy(std::as_bytes(each), std::back_inserter(all));
+  return all;
+}
+
+/// Copies a state of choco. `has_weights_behind`: as a build has saved it that put each weight behind its estimate.
+void load_choco(Mixer& into, Mixer& from, bool has_weights_behind) {
+  const std::vector<std::span<float>> saved = from.state();
+  const std::vector<std::span<float>> memory = into.state();
+  int terms = 0;
+  for (std::size_t i = 0; i < saved.size(); ++i) {
+    const bool is_term = saved[i].size() == SimulatedJob::kCount + 2;
+    std::ranges::rotate_copy(saved[i], saved[i].begin() + (is_term && has_weights_behind ? 2 : 0), memory[i].begin());
+    terms += is_term ? 1 : 0;
+  }
+  REQUIRE(terms >= 2);
+  into.state_loaded();
+}
+
+void check_that_both_orders_load(const SimulatedJob& saving, const Method& method) {
+  for (const std::string_view weights : {"auto", "lazy"}) {
+    const SimulatedJob loading(method, saving.size(), 3, weights);
+    for (const int rank : saving.survivors()) {
+      for (const bool has_weights_behind : {false, true}) {
+        INFO(method, ", ", weights, ", rank ", rank, " of ", saving.survivors().size(), ", ", has_weights_behind);
+        load_choco(loading.mixer(rank), saving.mixer(rank), has_weights_behind);
+        CHECK((bytes_of(loading.mixer(rank)) == bytes_of(saving.mixer(rank))));
+      }
+    }
+  }
+}
+
 constexpr int kRanks = 8;
 constexpr std::uint64_t kSeed = 4242;
 
@@ -320,55 +353,63 @@ TEST_CASE("as long as no rank fails, on_failure=continue changes nothing") {
 }
 
 TEST_CASE("choco loads a state with the weights before or behind the neighbours' estimates, also under other weights") {
-  const auto bytes_of = [](Mixer& mixer) {
-    std::vector<std::byte> all;
-    for (const std::span<float> each : mixer.state()) std::ranges::copy(std::as_bytes(each), std::back_inserter(all));
-    return all;
-  };
-  const auto load = [](Mixer& into, Mixer& from, bool has_weights_behind) {
-    const std::vector<std::span<float>> saved = from.state();
-    const std::vector<std::span<float>> memory = into.state();
-    int terms = 0;
-    for (std::size_t i = 0; i < saved.size(); ++i) {
-      const bool is_term = saved[i].size() == SimulatedJob::kCount + 2;
-      std::ranges::rotate_copy(saved[i], saved[i].begin() + (is_term && has_weights_behind ? 2 : 0), memory[i].begin());
-      terms += is_term ? 1 : 0;
-    }
-    REQUIRE(terms >= 2);
-    into.state_loaded();
-  };
   // Most values of a sparse estimate are zeros, as the weight of a failed neighbour is.
   for (const Method& method :
        {Method{"choco:gamma=0.3", "int8", "ring"}, Method{"choco:gamma=0.3", "topk:ratio=0.01", "ring"},
         Method{"choco-push-sum:gamma=0.3", "topk:ratio=0.01", "exponential"}}) {
-    SimulatedJob saving(method, 5, 3);
-    for (const std::vector<int>& failing : std::vector<std::vector<int>>{{}, {1}, {}}) {
-      saving.round(failing);
-      for (const std::string_view weights : {"auto", "lazy"}) {
-        const SimulatedJob loading(method, 5, 3, weights);
-        for (const int rank : saving.survivors()) {
-          for (const bool has_weights_behind : {false, true}) {
-            INFO(method, ", ", weights, ", rank ", rank, " of ", saving.survivors().size(), ", ", has_weights_behind);
-            load(loading.mixer(rank), saving.mixer(rank), has_weights_behind);
-            CHECK((bytes_of(loading.mixer(rank)) == bytes_of(saving.mixer(rank))));
-          }
-        }
+    for (const int ranks : {5, 16}) {
+      SimulatedJob saving(method, ranks, 3);
+      for (const std::vector<int>& failing : std::vector<std::vector<int>>{{}, {1}, {}}) {
+        saving.round(failing);
+        check_that_both_orders_load(saving, method);
       }
     }
   }
 }
 
-TEST_CASE("choco finds the weights in the state of a model of zeros") {
-  for (const bool has_weights_behind : {false, true}) {
-    SimulatedJob job({"choco:gamma=0.3", "int8", "ring"}, 3, 3);
-    for (std::vector<float>& model : job.models) std::ranges::fill(model, 0.0F);
-    job.round();
-    std::vector<std::span<float>> terms = job.mixer(0).state();
-    std::erase_if(terms, [](std::span<float> each) { return each.size() != SimulatedJob::kCount + 2; });
-    REQUIRE(terms.size() == 2);
-    for (const std::span<float> term : terms) std::ranges::rotate(term, term.begin() + (has_weights_behind ? 2 : 0));
-    job.mixer(0).state_loaded();
-    for (const std::span<float> term : terms) CHECK(SavedValue<double>(term).get() == doctest::Approx(1.0 / 3));
+TEST_CASE("choco finds the weights in a state whose estimates are zeros, or cancel") {
+  for (const Method& method : {Method{"choco:gamma=0.3", "int8", "ring"}, Method{"choco:gamma=0.3", "identity", "ring"},
+                               Method{"choco-push-sum:gamma=0.3", "identity", "exponential"}}) {
+    for (const float value : {0.0F, 0.7F}) {
+      INFO(value);
+      SimulatedJob saving(method, 3, 3);
+      for (std::vector<float>& model : saving.models) std::ranges::fill(model, 0.0F);
+      saving.models[1][100] = value;
+      saving.models[2][100] = -value;
+      saving.round();
+      check_that_both_orders_load(saving, method);
+    }
+  }
+}
+
+TEST_CASE("choco takes no values of an estimate for a weight, although they have its bits") {
+  const Method method{"choco:gamma=0.3", "identity", "ring"};
+  const double weight = Topology::from_spec("ring", std::vector<Place>(5), {.weights = "lazy"}).at(0, 0).in[0].weight;
+  for (const std::size_t place : {std::size_t{0}, SimulatedJob::kCount - 2}) {
+    INFO(place);
+    SimulatedJob saving(method, 5, 3);
+    for (std::vector<float>& model : saving.models) SavedValue<double>(std::span(model).subspan(place)).set(weight);
+    saving.round();
+    check_that_both_orders_load(saving, method);
+  }
+}
+
+TEST_CASE("a rank without living neighbours goes on from a state of choco in either order") {
+  for (const char* codec : {"int8", "topk:ratio=0.01"}) {
+    for (const bool has_weights_behind : {false, true}) {
+      INFO(codec, ", ", has_weights_behind);
+      SimulatedJob saving({"choco:gamma=0.3", codec, "ring"}, 5, 3);
+      SimulatedJob loading({"choco:gamma=0.3", codec, "ring"}, 5, 3);
+      for (SimulatedJob* job : {&saving, &loading}) {
+        job->round();
+        job->round({1, 4});
+        job->round();
+      }
+      load_choco(loading.mixer(0), saving.mixer(0), has_weights_behind);
+      CHECK((has_weights_behind || bytes_of(loading.mixer(0)) == bytes_of(saving.mixer(0))));
+      for (SimulatedJob* job : {&saving, &loading}) job->round();
+      CHECK((loading.models == saving.models));
+    }
   }
 }
 

@@ -24,9 +24,10 @@ bool has_edge_weight(Terms terms, WeightIs place) noexcept {
   });
 }
 
-/// Whether a neighbour has a share in the sum. Two small floats, if read as a weight, are far below any real one.
+/// Whether a term has a plausible weight there, one whose effect on the sum is far above the sum's rounding errors.
+/// Two values of an estimate pass too, if the second is between 0.8 and 1.9. So this alone proves nothing.
 bool has_any_weight(Terms terms, WeightIs place) noexcept {
-  constexpr double kSmallestWeight = 1e-6;
+  constexpr double kSmallestWeight = 1e-3;
   return std::ranges::any_of(terms, [&](const SavedChocoTerm& term) {
     const std::uint64_t weight = weight_bits(term, place);
     return weight >= std::bit_cast<std::uint64_t>(kSmallestWeight) && weight <= std::bit_cast<std::uint64_t>(1.0);
@@ -60,12 +61,14 @@ bool look_like_weights_last(Terms terms) noexcept {
 }
 
 /// The sum tells, also if `weights=` has changed or an estimate has the bits of a weight. If all neighbours have
-/// failed, both orders may fit and either will do, since an estimate without a weight does not count.
+/// failed, both orders may fit. The state then stays as it is, since an estimate without a weight does not count.
 bool are_weights_last(Terms terms, FunctionRef<double(std::size_t)> sum) noexcept {
   if (terms.empty()) return false;
+  // The usual case needs no pass over the model.
   if (has_edge_weight(terms, WeightIs::first) && !has_any_weight(terms, WeightIs::last)) return false;
   const double first = distance_from(sum, terms, WeightIs::first);
   const double last = distance_from(sum, terms, WeightIs::last);
+  // Distances within a factor of 2 may differ by rounding alone.
   if (2 * first < last || 2 * last < first) return last < first;
   return look_like_weights_last(terms);
 }

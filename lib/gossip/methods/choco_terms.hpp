@@ -19,8 +19,8 @@ struct SavedChocoTerm {
   [[nodiscard]] std::span<float> estimate() const noexcept { return floats.subspan(kWeightFloats); }
 };
 
-/// Brings loaded terms into that order. Released versions that were built by Clang, or for aarch64, have saved each
-/// weight behind its estimate, and their states do not say so. `sum(i)` is what the terms add up to in element i.
+/// Brings loaded terms into that order. Earlier builds by Clang, or for aarch64, saved each weight
+/// behind its estimate, and their states do not say so. `sum(i)` is what the terms add up to in element i.
 void put_weights_first(std::span<const SavedChocoTerm> terms, FunctionRef<double(std::size_t)> sum) noexcept;
 
 }  // namespace gossamer

@@ -7,10 +7,12 @@
 #include <optional>
 #include <random>
 
+#include "lib/gossip/methods/choco_terms.hpp"
 #include "lib/gossip/mixer.hpp"
 #include "lib/gossip/saved_value.hpp"
 #include "lib/gossip/survivors.hpp"
 #include "tests/lib/gossip/gossip_cases.hpp"
+#include "tests/support/traps.hpp"
 
 namespace gossamer::test::gossip_survivors_test {
 namespace {
@@ -204,6 +206,7 @@ void load_choco(Mixer& into, Mixer& from, bool has_weights_behind) {
     terms += is_term ? 1 : 0;
   }
   REQUIRE(terms >= 2);
+  const Traps traps;
   into.state_loaded();
 }
 
@@ -410,6 +413,21 @@ TEST_CASE("a rank without living neighbours goes on from a state of choco in eit
       for (SimulatedJob* job : {&saving, &loading}) job->round();
       CHECK((loading.models == saving.models));
     }
+  }
+}
+
+TEST_CASE("choco leaves a failed neighbour's term as it is, although rounding errors have gathered in the sum") {
+  constexpr std::size_t kCount = 1000;
+  const std::vector<float> drift = normal_values(1, 1, 0, kCount);
+  for (int hundredths = 0; hundredths < 200; ++hundredths) {
+    INFO(hundredths);
+    std::vector<float> saved = normal_values(1, 0, 0, SavedChocoTerm::kWeightFloats + kCount);
+    SavedValue<double>(saved).set(0);
+    saved.back() = static_cast<float>(hundredths) / 100;  // the upper half of a weight, if that came last
+    std::vector<float> loaded = saved;
+    const SavedChocoTerm term{loaded, 1.0 / 3};
+    put_weights_first({&term, 1}, [&](std::size_t i) { return 1e-5 * static_cast<double>(drift[i]); });
+    CHECK((loaded == saved));
   }
 }
 

@@ -32,7 +32,7 @@ row() {
   fi
 }
 
-echo "| way | million weights | hosts | ranks | threads of a rank | s | bytes for a weight | more while saving |"
+echo "| way | million weights | hosts | ranks | threads of a rank | s | bytes per parameter | more while saving |"
 echo "|---|---:|---:|---:|---:|---:|---:|---:|"
 for part in "$@"; do
   case $part in

@@ -27,9 +27,9 @@ def main() -> None:
     record = Record.from_command_line(__doc__)
     tasks = {
         "subdomains, 64": Subdomains(64),
-        "like data, 64": LikeData(64),
+        "IID data, 64": LikeData(64),
         "subdomains, 16": Subdomains(16),
-        "like data, 16": LikeData(16),
+        "IID data, 16": LikeData(16),
         "skewed labels, 16": Labels(16),
         "least squares, 4": Squares(4),
         "few rows, 4": FewRows(4),

@@ -41,7 +41,7 @@ OTHER_METHODS = (
 )
 MODELS: dict[str, tuple[type[Task], tuple[int, ...]]] = {
     "surrogate, subdomains": (Subdomains, (4, 16, 64)),
-    "surrogate, like data": (LikeData, (4, 16, 64)),
+    "surrogate, IID data": (LikeData, (4, 16, 64)),
     "convolutional, skewed labels": (Convolutional, (4, 16)),
     "attention": (Attention, (4, 16)),
     "ResNet-18, LoRA": (LowRankTuning, (4,)),

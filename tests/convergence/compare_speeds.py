@@ -52,7 +52,7 @@ class UnequalSpeeds(OuterSteps):
 def main() -> None:
     record = Record.from_command_line(__doc__)
     cases: dict[str, tuple[Task, tuple[float, ...]]] = {
-        "like data": (LikeData(4), SPEEDS),
+        "IID data": (LikeData(4), SPEEDS),
         "attention": (Attention(4), SPEEDS),
         "skewed labels": (Labels(4), SPEEDS),
         "subdomains, the easiest slowest": (Subdomains(4), SPEEDS[::-1]),

@@ -105,4 +105,13 @@ inline std::string describe(const goss_comm* comm) {
   return text.data();
 }
 
+/// The codec of a tensor, by goss_comm_describe.
+inline std::string codec_of(const goss_comm* comm, const std::string& name) {
+  const std::string text = describe(comm);
+  const std::size_t line = text.find("tensor '" + name + "'");
+  expect(line != std::string::npos, "no '", name, "' in: ", text);
+  const std::size_t codec = text.find("codec ", line) + 6;
+  return text.substr(codec, text.find_first_of(" ,", codec) - codec);
+}
+
 }  // namespace gossamer::test

@@ -26,15 +26,6 @@ std::string_view chosen(double bytes_per_second, std::size_t count, double laten
   return kCandidates[best_candidate(predicted_seconds(costs, type, count))].codec;
 }
 
-/// The codec of a tensor, by goss_comm_describe.
-std::string codec_of(const goss_comm* comm, const std::string& name) {
-  const std::string text = describe(comm);
-  const std::size_t line = text.find("tensor '" + name + "'");
-  expect(line != std::string::npos, "no '", name, "' in: ", text);
-  const std::size_t codec = text.find("codec ", line) + 6;
-  return text.substr(codec, text.find_first_of(" ,", codec) - codec);
-}
-
 }  // namespace
 
 TEST_CASE("codec=auto: slow links are worth int8, fast ones nothing") {

@@ -17,6 +17,7 @@ constexpr std::size_t kCount = 1103;
 const std::vector<std::string> kFeatures = {"codec=int8",
                                             "codec=topk:ratio=0.1",
                                             "codec=int8:dense_calls=1",
+                                            "codec=bf16",
                                             "codec=auto",
                                             "granularity=bundle",
                                             "granularity=model",
@@ -57,6 +58,7 @@ struct Seen {
   std::vector<double> owed =
       std::vector<double>(2 * kCount);  ///< The inputs of the all-reduces, less the last residual.
   std::vector<float> sums;              ///< The results of both all-reduces.
+  std::vector<double> rounding = std::vector<double>(2 * kCount);  ///< The most that these inputs may lose.
   std::vector<float> model;
   std::vector<float> mixed;
   goss_status mix_status = GOSS_OK;
@@ -98,9 +100,14 @@ void use(goss_comm* comm, int rank, Seen& seen) {
   const auto sum = [](goss_tensor* tensor, float* data, goss_request** request) {
     return goss_iallreduce(tensor, data, GOSS_SUM, request);
   };
+  // bf16, which codec=auto may choose, has no error feedback. Each rank may round a partial sum, by 2^-8 of it.
+  const double rounding = codec_of(comm, "a") == "bf16" ? kRanks * 0x1p-8 : 0;
   for (int call = 0; call < 2; ++call) {
     std::vector<float> data = normal_values(1, rank, call, 2 * kCount);
-    for (std::size_t i = 0; i < data.size(); ++i) seen.owed[i] += data[i];
+    for (std::size_t i = 0; i < data.size(); ++i) {
+      seen.owed[i] += data[i];
+      seen.rounding[i] += rounding * std::abs(data[i]);
+    }
     ok(on_both(tensors, data, sum), "goss_iallreduce");
     seen.sums.insert(seen.sums.end(), data.begin(), data.end());
   }
@@ -131,12 +138,14 @@ void expect_laws(const std::vector<Seen>& ranks) {
   }
   for (std::size_t i = 0; i < 2 * kCount; ++i) {
     double lost = -static_cast<double>(first.sums[i]) - first.sums[2 * kCount + i];
+    double rounding = 0;
     double moved = 0;
     for (const Seen& seen : ranks) {
       lost += seen.owed[i];
+      rounding += seen.rounding[i];
       moved += static_cast<double>(seen.mixed[i]) - seen.model[i];
     }
-    expect(std::abs(lost) < 1e-4, "all-reduces lose ", lost, " of element ", i);
+    expect(std::abs(lost) < 1e-4 + rounding, "all-reduces lose ", lost, " of element ", i);
     expect(std::abs(moved) < 1e-4, "a mix moves the sum of the models by ", moved, " in element ", i);
   }
 }

@@ -22,7 +22,8 @@ struct Site {
 };
 
 /// Why this process has no UCX, and the cure. Empty if the process has UCX. The ranks of a job may differ in that.
-std::string_view lack_of_ucx() noexcept;
+/// The first call loads UCX. If that call throws for lack of memory, the next one tries again.
+std::string_view lack_of_ucx();
 
 /// What a rank reserves in /dev/shm when it opens an endpoint of UCX with shared memory, by the library's defaults.
 inline constexpr std::uint64_t kSharedMemoryBytes = std::uint64_t{2} << 20;

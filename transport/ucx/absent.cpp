@@ -11,7 +11,7 @@
 
 namespace gossamer {
 
-std::string_view lack_of_ucx() noexcept {
+std::string_view lack_of_ucx() {
   return "this build of Gossamer has no UCX; install UCX's headers (Debian: libucx-dev), and build Gossamer again";
 }
 

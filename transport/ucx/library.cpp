@@ -79,7 +79,7 @@ std::string printed_settings() {
 
 }  // namespace ucx
 
-std::string_view lack_of_ucx() noexcept {
+std::string_view lack_of_ucx() {
   return ucx::library().lack;
 }
 

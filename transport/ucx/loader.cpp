@@ -9,6 +9,7 @@
 #include <atomic>
 #include <cstdlib>
 #include <filesystem>
+#include <list>
 #include <mutex>
 #include <string_view>
 #include <utility>
@@ -34,7 +35,8 @@ class GuestVariables {
  public:
   /// setenv() would be unsafe beside another thread's getenv(). So the process gets another list, which is never freed.
   GuestVariables() {
-    static auto& list = *new std::vector<const char*>{"UCX_MEM_EVENTS=no"};
+    static auto& lists = *new std::list<std::vector<const char*>>;  // one for each attempt to load UCX
+    std::vector<const char*>& list = lists.emplace_back(1, "UCX_MEM_EVENTS=no");
     if (std::getenv("UCX_HANDLE_ERRORS") == nullptr) list.push_back("UCX_HANDLE_ERRORS=");
     if (std::getenv("UCX_DEBUG_SIGNO") == nullptr) list.push_back("UCX_DEBUG_SIGNO=0");
     added_ = list;

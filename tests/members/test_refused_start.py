@@ -16,13 +16,13 @@ BATCH = 200
 
 def outcome_of(k):
     """Returns whether the allocation was refused, and what is wrong."""
-    with Fleet("on_failure=shrink codec=int8 threads=2") as processes:
+    with Fleet("on_failure=shrink codec=int8 threads=2 transport=ucx") as processes:
         processes.founders = 1
-        refusal = {"refuse": "allocation", "k": k, "from": "start"}
-        founder = processes.start(0, environment={"UCX_LOG_LEVEL": "warn"}, **refusal)  # A setting makes UCX load.
+        founder = processes.start(0, refuse="allocation", k=k, **{"from": "start"})
         processes.until(lambda: founder.begun or "left after" in founder.said or not founder.lives, "no step begins")
         if founder.begun or "left after" in founder.said or founder.wait() == LEFT:
-            return not founder.begun or "refused" in founder.said, ""
+            was_refused = "refused\n" in founder.said
+            return was_refused, "" if was_refused or founder.begun else f"it fails by itself: {founder.said}"
         return True, f"allocation {k}: the status is {founder.wait()}\n{founder.said}"
 
 

@@ -115,6 +115,7 @@ UcxEndpoint::UcxEndpoint(const EndpointContext& context, FunctionRef<Settings()>
          "; ucx_info -d lists the transports of this machine");
   }
   try {
+    reads_peers_memory_ = includes_single_copy(settings_.tls);
     if (settings_.registers_buffers) cache_guard_.emplace();
     open_worker();
   } catch (...) {
@@ -291,10 +292,6 @@ void UcxEndpoint::peer_failed(void* argument, ucp_ep_h /*ep*/, ucs_status_t /*st
   Peer& peer = *static_cast<Peer*>(argument);
   peer.failed = peer.failure_unreported = true;
   peer.owner->any_failure_unreported_ = peer.owner->is_check_due_ = true;
-}
-
-bool UcxEndpoint::reads_peers_memory() const noexcept {
-  return includes_single_copy(settings_.tls);
 }
 
 std::optional<int> UcxEndpoint::take_lost_peer() noexcept {

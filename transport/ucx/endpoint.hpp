@@ -34,7 +34,7 @@ class UcxEndpoint final : public Endpoint {
   bool progress() override;
   void abandon(Transfer& transfer) noexcept override;
   void halt() noexcept override;
-  [[nodiscard]] bool reads_peers_memory() const noexcept override;
+  [[nodiscard]] bool reads_peers_memory() const noexcept override { return reads_peers_memory_; }
   std::optional<int> take_lost_peer() noexcept override;
   [[nodiscard]] OwnLink link() const noexcept override { return link_check_.link(); }
   void forget(int peer) noexcept override { link_check_.forget(peer); }
@@ -81,6 +81,7 @@ class UcxEndpoint final : public Endpoint {
 
   int rank_;
   Settings settings_{};
+  bool reads_peers_memory_ = false;
   ucp_context_h context_ = nullptr;
   ucp_worker_h worker_ = nullptr;
   int event_fd_ = -1;

@@ -278,7 +278,7 @@ void Ballots::on(NodeId /*from*/, const Decided& decided) {
 
 void Ballots::enter(const View& next) {
   const NodeIds newcomers = view_.number > 0 ? NodeIds(next.members) - members_ : NodeIds();
-  view_ = next;
+  view_ = View(next);  // An assignment that finds no memory would leave the new number with the old members.
   members_ = NodeIds(next.members);
   step_ = next.step;
   now_ = {};

@@ -206,6 +206,15 @@ class Member(abc.ABC):
             tell_of_checkpoint(self.comm, self._progress.steps, root, host)
         self._has_loaded = False
         self._start(resumes)
+        self._await_start_of_all()
+
+    def _await_start_of_all(self) -> None:
+        """The calls above are in no step, so they are not repeated. Leaving now would break them for slower members."""
+        try:
+            self.comm.barrier()
+        except Error as error:
+            if error.status is not Status.PEER:  # This member has all it needs. Its first step finds out who is gone.
+                raise
 
     def _share_once_averaged(self, state: Mapping[str, bytes], root: int) -> None:
         """Founders without the checkpoint get the local parameters that its run has averaged."""

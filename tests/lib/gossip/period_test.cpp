@@ -147,6 +147,8 @@ TEST_CASE("members under period= make the exchange again when a member leaves") 
     const CommHandle comm = make_comm(group, rank, config);
     UnequalRanks own(comm.get(), rank);
     own.flush();
+    // A departure may break any call outside a step. So it must break this one, and not the flush of a slower rank.
+    if (const goss_status status = goss_barrier(comm.get()); status != GOSS_ERR_PEER) ok(status, "goss_barrier");
     if (rank == UnequalRanks::kRanks) return;
     while (own.steps() < UnequalRanks::kSteps) {
       goss_step step{};

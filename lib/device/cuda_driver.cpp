@@ -65,8 +65,9 @@ int CudaDriver::version() {
 }
 
 const CudaDriver& CudaDriver::get() {
-  static const CudaDriver kDriver;
-  return kDriver;
+  // On the heap: if the constructor of a static object throws, ThreadSanitizer takes the next thread's try for a race.
+  static const auto* const kDriver = new CudaDriver;
+  return *kDriver;
 }
 
 CudaDriver::CudaDriver()

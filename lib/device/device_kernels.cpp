@@ -30,8 +30,8 @@ struct ModuleDriver {
   using Function = CudaDriver::Function<Parameters...>;
 
   static const ModuleDriver& get() {
-    static const ModuleDriver kDriver;
-    return kDriver;
+    static const auto* const kDriver = new ModuleDriver;  // on the heap, as in CudaDriver::get()
+    return *kDriver;
   }
 
   Function<void*, unsigned long long*> get_context_id{"cuCtxGetId"};

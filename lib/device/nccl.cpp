@@ -74,8 +74,9 @@ struct Nccl::Functions {
 };
 
 const Nccl::Functions& Nccl::functions() {
-  static const Functions kFunctions(dlopen("libnccl.so.2", RTLD_NOW | RTLD_LOCAL));
-  return kFunctions;
+  // On the heap, as in CudaDriver::get().
+  static const auto* const kFunctions = new Functions(dlopen("libnccl.so.2", RTLD_NOW | RTLD_LOCAL));
+  return *kFunctions;
 }
 
 std::string Nccl::version() {

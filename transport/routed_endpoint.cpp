@@ -58,8 +58,13 @@ void RoutedEndpoint::halt() noexcept {
   for (Endpoint* const endpoint : used_) endpoint->halt();
 }
 
-void RoutedEndpoint::announce_failure() noexcept {
-  for (Endpoint* const endpoint : used_) endpoint->announce_failure();
+void RoutedEndpoint::announce_failure(Bytes cause) noexcept {
+  for (Endpoint* const endpoint : used_) endpoint->announce_failure(cause);
+}
+
+Bytes RoutedEndpoint::cause_of(int peer) const noexcept {
+  const Endpoint* const endpoint = find(peer);
+  return endpoint == nullptr ? Bytes() : endpoint->cause_of(peer);
 }
 
 bool RoutedEndpoint::reads_peers_memory() const noexcept {

@@ -26,7 +26,8 @@ class RoutedEndpoint : public Endpoint {
   bool progress() final;
   void abandon(Transfer& transfer) noexcept final;
   void halt() noexcept final;
-  void announce_failure() noexcept final;
+  void announce_failure(Bytes cause) noexcept final;
+  [[nodiscard]] Bytes cause_of(int peer) const noexcept final;
   [[nodiscard]] bool reads_peers_memory() const noexcept final;
   [[nodiscard]] Received received_from(int peer) const noexcept final;
   std::optional<int> take_lost_peer() noexcept final;

@@ -70,6 +70,8 @@ struct Received {
   std::uint64_t messages = 0;  ///< that have arrived whole
 };
 
+inline constexpr std::size_t kLongestCause = 512;  ///< See Endpoint::announce_failure().
+
 /// Whether this rank's own link to the network works, once a connection has been lost.
 enum class OwnLink { up, in_doubt, down };
 
@@ -109,8 +111,11 @@ class Endpoint {
   /// and waits for no peer. Then only abandon(), describe() and the destructor are called. For endpoints that touch no
   /// buffer after abandon() there is nothing to do.
   virtual void halt() noexcept {}
-  /// Before halt(), if no control connection tells of the failure: lets the peers' transfers with this rank fail.
-  virtual void announce_failure() noexcept {}
+  /// Before halt(), if no control connection tells of the failure: lets the peers' transfers with this rank fail, and
+  /// gives the peers a copy of `cause`, which has at most kLongestCause bytes.
+  virtual void announce_failure(Bytes /*cause*/) noexcept {}
+  /// The cause that the peer has announced, or no bytes. It is there before the peer's failure ends any transfer.
+  [[nodiscard]] virtual Bytes cause_of(int /*peer*/) const noexcept { return {}; }
   /// For any thread, where no control connection can tell of a long wait: shows all peers a number, in place of the
   /// last one. An endpoint that cannot send now does nothing.
   virtual void post_notice(std::uint64_t /*notice*/) {}

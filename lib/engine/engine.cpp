@@ -8,12 +8,14 @@
 #include <array>
 #include <cassert>
 #include <cerrno>
+#include <climits>
 #include <cstring>
 #include <utility>
 
 #include "base/start_thread.hpp"
 #include "lib/engine/call.hpp"
 #include "lib/engine/data_error.hpp"
+#include "lib/membership/control_messages.hpp"
 
 namespace gossamer {
 namespace {
@@ -218,14 +220,10 @@ bool Engine::publish_finished() {
 }
 
 /// The endpoint halts before a caller hears that its call has failed, since the caller may then free the call's
-/// buffers. Of a timeout the peers need not hear, since each peer has a timeout of its own.
+/// buffers.
 void Engine::halt_endpoint() noexcept {
   if (std::exchange(halted_, true)) return;
-  const bool is_news = [this] {
-    const Lock lock(mutex_);
-    return fatal_failure_ && fatal_failure_->status != Status::timeout;
-  }();
-  if (is_news && detector_ == nullptr) endpoint_->announce_failure();
+  if (detector_ == nullptr) announce_by_endpoint();
   endpoint_->halt();
 }
 
@@ -742,8 +740,30 @@ void Engine::check_lost_peers(Clock::time_point now) {
   }
 }
 
+/// Without control connections the endpoint carries the news, so that all ranks fail for the same reason. Of a timeout
+/// the peers need not hear, since each peer has a timeout of its own.
+void Engine::announce_by_endpoint() noexcept {
+  static_assert(control_wire::kLargestNews <= kLongestCause);
+  std::vector<std::byte> news;
+  try {
+    const Lock lock(mutex_);
+    if (!fatal_failure_ || fatal_failure_->status == Status::timeout) return;
+    news = control_wire::encode(*fatal_failure_);
+  } catch (const std::bad_alloc&) {
+    // The peers then report a lost connection.
+  }
+  endpoint_->announce_failure(news);
+}
+
+std::optional<Failure> Engine::announced_by(int peer) const {
+  const Bytes news = halted_ ? Bytes() : endpoint_->cause_of(peer);
+  if (news.empty()) return std::nullopt;
+  return control_wire::decode_failure(news, INT_MAX);  // No stranger can write to a thread's mailbox, or into MPI.
+}
+
 /// The ranks that go on must not take the word of a rank that is cut off itself.
 Failure Engine::failure_of_connection(int peer, Status status) const {
+  if (std::optional<Failure> failure = announced_by(peer)) return std::move(*failure);
   if (!halted_ && !failed(peer) && endpoint_->link() == OwnLink::down) {
     return {rank(), Status::peer, sentence("rank ", rank(), ": connection lost, since its RDMA link is down")};
   }
@@ -779,6 +799,7 @@ void Engine::check_departures() {
 }
 
 Failure Engine::departure_from(const Wait& wait) const {
+  if (std::optional<Failure> failure = announced_by(wait.transfer_.peer)) return std::move(*failure);
   return {wait.transfer_.peer, Status::peer,
           sentence("rank ", wait.transfer_.peer, " has destroyed its communicator, and rank ", options_.rank,
                    " waits for it in ", wait.call_.describe())};

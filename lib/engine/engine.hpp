@@ -250,6 +250,8 @@ class Engine {
   [[nodiscard]] bool is_doubt_over(int peer, Clock::duration waited) const noexcept;
   void end_doubts(Clock::time_point now);
   void check_lost_peers(Clock::time_point now);
+  void announce_by_endpoint() noexcept;
+  [[nodiscard]] std::optional<Failure> announced_by(int peer) const;
   [[nodiscard]] Failure failure_of_connection(int peer, Status status) const;
   void check_farewells(Clock::time_point now);
   void check_departures();

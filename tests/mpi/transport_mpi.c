@@ -183,6 +183,48 @@ static void mismatch(void) {
   goss_comm_destroy(comm);
 }
 
+static const char* encode_nothing(void* context, const goss_chunk* chunk, const float* values, void* payload,
+                                  size_t* bytes) {
+  (void)context, (void)chunk, (void)values, (void)payload;
+  *bytes = 0;
+  return rank == 1 ? "no tables" : NULL;
+}
+
+/* NOLINTNEXTLINE(readability-non-const-parameter): goss_codec prescribes the type */
+static const char* decode_nothing(void* context, const goss_chunk* chunk, const void* data, size_t bytes, float* out) {
+  (void)context, (void)chunk, (void)data, (void)bytes, (void)out;
+  return NULL;
+}
+
+/* A rank that waits for a message learns why its peer has failed. */
+static void cause(void) {
+  const goss_codec codec = {sizeof codec, "complaining", encode_nothing, decode_nothing, NULL, 0, NULL};
+  static float values[1009];
+  OK(goss_codec_register(&codec));
+  goss_comm* const comm = comm_over(MPI_COMM_WORLD, BY_MPI "min_compress==0");
+  MPI_Barrier(MPI_COMM_WORLD);
+  EXPECT(GOSS_ERR_ARGUMENT, goss_comm_allreduce(comm, values, values, 1009, GOSS_FLOAT32, GOSS_SUM, "complaining"));
+  SAYS("no tables");
+  goss_comm_destroy(comm);
+}
+
+/* So does a rank that waits in shared memory. */
+static void cause_on_a_host(void) {
+  goss_comm* const comm = comm_over(MPI_COMM_WORLD, "transport==mpi timeout==200");
+  goss_request* request = NULL;
+  double value = 1;
+  count_ranks(comm); /* The first sum sets up the shared memory. */
+  if (rank == 1) {
+    OK(goss_comm_iallreduce(comm, &value, &value, 1, GOSS_FLOAT64, GOSS_SUM, NULL, &request));
+    EXPECT(GOSS_ERR_PEER, goss_abandon(&request));
+  }
+  MPI_Barrier(MPI_COMM_WORLD);
+  if (rank == 0) sum_one(comm, &value); /* It may end well: rank 1 has left its value in shared memory. */
+  EXPECT(GOSS_ERR_PEER, sum_one(comm, &value));
+  SAYS("rank 1 has abandoned a call");
+  goss_comm_destroy(comm);
+}
+
 /* A rank that waits for one that has left hears so before its timeout. */
 static void departure(void) {
   goss_comm* const comm = comm_over(MPI_COMM_WORLD, BY_MPI "timeout==200");
@@ -248,6 +290,8 @@ int main(int argc, char** argv) {
                 {"sockets", sockets},
                 {"timeout", timeout},
                 {"mismatch", mismatch},
+                {"cause", cause},
+                {"cause_on_a_host", cause_on_a_host},
                 {"departure", departure},
                 {"many", many},
                 {"finalize", finalize},

@@ -58,7 +58,7 @@ struct ScriptedMpi final : mpi::PacketHandler {
   void on_packet(int peer, const mpi::Head& /*head*/, Bytes /*piece*/) override { senders.push_back(peer); }
   bool awaits(int peer) override { return awaited.contains(peer); }
   void on_sent(int /*peer*/) override {}
-  void on_farewell(int /*peer*/, bool /*has_failed*/) override {}
+  void on_farewell(int /*peer*/, std::optional<Bytes> /*cause*/) override {}
 
   goss_messages messages{};
   std::vector<Receive> receives;

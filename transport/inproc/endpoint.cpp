@@ -30,7 +30,8 @@ class InprocEndpoint final : public Endpoint {
   void receive(int peer, std::uint64_t tag, MutableBytes buffer, Transfer& transfer) override;
   bool progress() override;
   void abandon(Transfer& transfer) noexcept override;
-  void announce_failure() noexcept override { mailbox_->close(rank_); }
+  void announce_failure(Bytes cause) noexcept override { mailbox_->close(rank_, cause); }
+  [[nodiscard]] Bytes cause_of(int peer) const noexcept override;
   [[nodiscard]] int event_fd() const noexcept override { return mailbox_->event_fd(); }
   bool arm() override { return mailbox_->arm(); }
   [[nodiscard]] std::string describe() const override;
@@ -159,6 +160,11 @@ void InprocEndpoint::abandon(Transfer& transfer) noexcept {
   } else {
     mailbox_->await_copy(operation);
   }
+}
+
+Bytes InprocEndpoint::cause_of(int peer) const noexcept {
+  const auto index = static_cast<std::size_t>(peer);
+  return index < peers_.size() && peers_[index] != nullptr ? peers_[index]->cause() : Bytes();
 }
 
 std::string InprocEndpoint::describe() const {

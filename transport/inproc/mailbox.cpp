@@ -139,12 +139,14 @@ bool Mailbox::follow(const std::shared_ptr<Mailbox>& follower) {
   return !closed_;
 }
 
-void Mailbox::close(int rank) {
+void Mailbox::close(int rank, Bytes cause) {
   std::vector<std::weak_ptr<Mailbox>> followers;
   Operation* orphan = nullptr;
   {
     const std::lock_guard lock(mutex_);
-    closed_ = true;
+    if (std::exchange(closed_, true)) return;
+    cause_bytes_ = std::min(cause.size(), cause_.size());
+    std::copy_n(cause.begin(), cause_bytes_, cause_.begin());
     followers.swap(followers_);
     orphan = sends_.take_all([](const Operation&) { return true; });
     for (Operation* send = orphan; send != nullptr; send = send->next) send->is_queued = false;
@@ -159,6 +161,11 @@ void Mailbox::close(int rank) {
   for (const std::weak_ptr<Mailbox>& follower : followers) {
     if (const std::shared_ptr<Mailbox> mailbox = follower.lock()) mailbox->sender_closed(rank);
   }
+}
+
+Bytes Mailbox::cause() noexcept {
+  const std::lock_guard lock(mutex_);
+  return Bytes(cause_).first(cause_bytes_);
 }
 
 void Mailbox::sender_closed(int sender) noexcept {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <atomic>
 #include <memory>
 #include <mutex>
@@ -8,6 +9,7 @@
 #include "base/fd.hpp"
 #include "transport/inproc/operation.hpp"
 #include "transport/match_table.hpp"
+#include "transport/transport.hpp"
 
 namespace gossamer::inproc {
 
@@ -40,8 +42,10 @@ class Mailbox : public std::enable_shared_from_this<Mailbox> {
   /// From now on close() tells `follower`. False when this mailbox has closed already.
   bool follow(const std::shared_ptr<Mailbox>& follower);
   /// Called when the endpoint of this mailbox's rank, `rank`, fails or ends. Waiting sends to `rank` complete with
-  /// status `peer`, and so do the followers' receives from `rank`.
-  void close(int rank);
+  /// status `peer`, and so do the followers' receives from `rank`. Only the first call's `cause` is kept.
+  void close(int rank, Bytes cause = {});
+  /// What close() was given. The bytes stay as long as the mailbox.
+  [[nodiscard]] Bytes cause() noexcept;
 
  private:
   void complete(Operation& operation) noexcept;
@@ -54,6 +58,8 @@ class Mailbox : public std::enable_shared_from_this<Mailbox> {
   std::vector<int> closed_senders_;
   std::vector<std::weak_ptr<Mailbox>> followers_;
   bool closed_ = false;
+  std::array<std::byte, kLongestCause> cause_{};  // The failure may be a lack of memory.
+  std::size_t cause_bytes_ = 0;
 
   Operation* first_completed_ = nullptr;
   Operation* last_completed_ = nullptr;

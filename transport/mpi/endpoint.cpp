@@ -45,7 +45,8 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   bool progress() override;
   void abandon(Transfer& transfer) noexcept override;
   void halt() noexcept override { linger_seconds_ = 0; }
-  void announce_failure() noexcept override;
+  void announce_failure(Bytes cause) noexcept override;
+  [[nodiscard]] Bytes cause_of(int peer) const noexcept override;
   void post_notice(std::uint64_t notice) override;
   [[nodiscard]] std::vector<std::uint64_t> notices() const override;
   [[nodiscard]] Received received_from(int peer) const noexcept override;
@@ -66,14 +67,16 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
     Inbox inbox;
     Outbox outbox;
     bool is_gone = false;
+    std::vector<std::byte> cause;  // of its failure
   };
 
   void on_packet(int peer, const Head& head, Bytes piece) override { peer_of(peer).inbox.on_packet(head, piece); }
   bool awaits(int peer) override { return peer_of(peer).inbox.is_waiting(); }
   void on_sent(int peer) override { peer_of(peer).outbox.on_sent(); }
-  void on_farewell(int peer, bool has_failed) override {
-    const auto place = has_failed ? leaving_.begin() + static_cast<std::ptrdiff_t>(gone_) : leaving_.end();
-    leaving_.emplace(place, peer, Deadline::in(has_failed ? 0 : kLingerSeconds));
+  void on_farewell(int peer, std::optional<Bytes> cause) override {
+    if (cause) peer_of(peer).cause.assign(cause->begin(), cause->end());
+    const auto place = cause ? leaving_.begin() + static_cast<std::ptrdiff_t>(gone_) : leaving_.end();
+    leaving_.emplace(place, peer, Deadline::in(cause ? 0 : kLingerSeconds));
   }
 
   Peer& peer_of(int rank);
@@ -168,13 +171,19 @@ void MpiEndpoint::abandon(Transfer& transfer) noexcept {
   transfer.handle = nullptr;
 }
 
-void MpiEndpoint::announce_failure() noexcept {
+void MpiEndpoint::announce_failure(Bytes cause) noexcept {
+  static_assert(kLongestCause <= kShortBytes);
   const std::unique_lock lock = channel_.lock();
   try {
-    if (!packets_.is_broken() && channel_.obstacle().empty()) packets_.say_farewell(true);
+    if (!packets_.is_broken() && channel_.obstacle().empty()) packets_.say_farewell(cause);
   } catch (const std::exception&) {
     // The peers then wait for their timeout.
   }
+}
+
+Bytes MpiEndpoint::cause_of(int peer) const noexcept {
+  const auto found = peers_.find(peer);
+  return found == peers_.end() ? Bytes() : found->second.cause;
 }
 
 void MpiEndpoint::post_notice(std::uint64_t notice) {

@@ -68,10 +68,11 @@ std::vector<std::uint64_t> Packets::notices() const {
   return all;
 }
 
-void Packets::say_farewell(bool has_failed) {
+void Packets::say_farewell(std::optional<Bytes> cause) {
   if (std::exchange(has_said_farewell_, true)) return;
-  for (const auto& [rank, peer] : peers_)
-    send(rank, {.tag = has_failed ? kFailedTag : 0, .offset = kFarewellOffset}, {});
+  const Bytes piece = cause.value_or(Bytes());
+  const Head head{.tag = cause ? kFailedTag : 0, .offset = kFarewellOffset, .bytes = piece.size()};
+  for (const auto& [rank, peer] : peers_) send(rank, head, piece);
 }
 
 void Packets::give_up() noexcept {
@@ -139,7 +140,7 @@ void Packets::hand_over(Peer& peer, PacketHandler* handler) {
     if (head.offset == kNoticeOffset) {
       peer.notice = head.tag;
     } else if (handler != nullptr && head.offset == kFarewellOffset) {
-      handler->on_farewell(peer.rank, head.tag == kFailedTag);
+      handler->on_farewell(peer.rank, head.tag == kFailedTag ? std::optional(piece.first(head.bytes)) : std::nullopt);
     } else if (handler != nullptr) {
       handler->on_packet(peer.rank, head, piece.first(head.bytes));
     }

@@ -39,8 +39,8 @@ class PacketHandler {
   virtual bool awaits(int peer) = 0;
   /// MPI has finished with the oldest packet to this peer. The handler may send further packets.
   virtual void on_sent(int peer) = 0;
-  /// The peer sends nothing more.
-  virtual void on_farewell(int peer, bool has_failed) = 0;
+  /// The peer sends nothing more. If it has failed, it gives a cause, which is valid only during the call.
+  virtual void on_farewell(int peer, std::optional<Bytes> cause) = 0;
 };
 
 /// The traffic of one endpoint, as MPI sees it. A packet is a head and a piece. Heads have one MPI tag, and one receive
@@ -74,8 +74,8 @@ class Packets {
   /// See Endpoint::post_notice(). The handler does not hear of these packets. After the farewell none is sent.
   void post_notice(std::uint64_t notice);
   [[nodiscard]] std::vector<std::uint64_t> notices() const;
-  /// Sends the last packet to every peer. A second call does nothing.
-  void say_farewell(bool has_failed = false);
+  /// Sends the last packet to every peer. A failure's `cause` has at most kShortBytes. A second call does nothing.
+  void say_farewell(std::optional<Bytes> cause = std::nullopt);
   /// Cancels the receives that wait for heads. Nothing may be called afterwards.
   void give_up() noexcept;
 

@@ -584,7 +584,7 @@ if(NOT GOSSAMER_SANITIZE)
     add_mpi_test(transport_mpi.causes ${flavour} 2 ${program} multiple cause cause_on_a_host)
     add_mpi_test(transport_mpi.short_pieces ${flavour} 2 ${program} single short_pieces latecomer)
     add_mpi_test(transport_mpi.long_message ${flavour} 2 ${program} single long_message)
-    add_mpi_test(transport_mpi.halves ${flavour} 4 ${program} multiple conformance short_pieces halves)
+    add_mpi_test(transport_mpi.halves ${flavour} 4 ${program} multiple conformance short_pieces halves far_mismatch)
     add_mpi_test(transport_mpi.laws ${flavour} 4 ${laws} multiple whole)
   endforeach()
   if(MPIRUN_openmpi STREQUAL /usr/bin/mpirun.openmpi)  # Debian's mpi4py is for Debian's Open MPI.

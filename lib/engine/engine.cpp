@@ -740,8 +740,8 @@ void Engine::check_lost_peers(Clock::time_point now) {
   }
 }
 
-/// Without control connections the endpoint carries the news, so that all ranks fail for the same reason. Of a timeout
-/// the peers need not hear, since each peer has a timeout of its own.
+/// Without control connections the endpoint carries the news. Of a timeout the peers need not hear, since each peer has
+/// a timeout of its own.
 void Engine::announce_by_endpoint() noexcept {
   static_assert(control_wire::kLargestNews <= kLongestCause);
   std::vector<std::byte> news;
@@ -755,10 +755,14 @@ void Engine::announce_by_endpoint() noexcept {
   endpoint_->announce_failure(news);
 }
 
+/// A mismatch is no single rank's failure, and which rank sees it first is a matter of chance. So it keeps its status.
+/// For all other failures of a peer, released programs expect `peer`.
 std::optional<Failure> Engine::announced_by(int peer) const {
   const Bytes news = halted_ ? Bytes() : endpoint_->cause_of(peer);
   if (news.empty()) return std::nullopt;
-  return control_wire::decode_failure(news, INT_MAX);  // No stranger can write to a thread's mailbox, or into MPI.
+  Failure failure = control_wire::decode_failure(news, INT_MAX);  // No stranger can write to these transports.
+  if (failure.status == Status::mismatch) return failure;
+  return Failure{peer, Status::peer, std::move(failure.sentence)};
 }
 
 /// The ranks that go on must not take the word of a rank that is cut off itself.

@@ -183,6 +183,26 @@ static void mismatch(void) {
   goss_comm_destroy(comm);
 }
 
+/* Rank 1 goes back to an older state. In a ring of four, rank 3 exchanges nothing with rank 1. */
+static void far_mismatch(void) {
+  goss_comm* const comm = comm_over(MPI_COMM_WORLD, BY_MPI "topology==ring");
+  goss_tensor* tensor = NULL;
+  float values[3] = {0, 0, 0};
+  const size_t count = 3;
+  char state[4096];
+  size_t bytes = 0;
+  goss_status status = GOSS_OK;
+  OK(goss_tensor_create(comm, "w", GOSS_FLOAT32, 1, &count, "identity", &tensor));
+  OK(goss_tensor_save(tensor, state, sizeof state, &bytes));
+  OK(goss_mix(tensor, values));
+  MPI_Barrier(MPI_COMM_WORLD);
+  if (rank == 1) OK(goss_tensor_load(tensor, state, bytes));
+  while (status == GOSS_OK) status = goss_mix(tensor, values);
+  EXPECT(GOSS_ERR_MISMATCH, status);
+  SAYS("load states of one step");
+  goss_comm_destroy(comm);
+}
+
 static const char* encode_nothing(void* context, const goss_chunk* chunk, const float* values, void* payload,
                                   size_t* bytes) {
   (void)context, (void)chunk, (void)values, (void)payload;
@@ -203,7 +223,8 @@ static void cause(void) {
   OK(goss_codec_register(&codec));
   goss_comm* const comm = comm_over(MPI_COMM_WORLD, BY_MPI "min_compress==0");
   MPI_Barrier(MPI_COMM_WORLD);
-  EXPECT(GOSS_ERR_ARGUMENT, goss_comm_allreduce(comm, values, values, 1009, GOSS_FLOAT32, GOSS_SUM, "complaining"));
+  EXPECT(rank == 1 ? GOSS_ERR_ARGUMENT : GOSS_ERR_PEER,
+         goss_comm_allreduce(comm, values, values, 1009, GOSS_FLOAT32, GOSS_SUM, "complaining"));
   SAYS("no tables");
   goss_comm_destroy(comm);
 }
@@ -290,6 +311,7 @@ int main(int argc, char** argv) {
                 {"sockets", sockets},
                 {"timeout", timeout},
                 {"mismatch", mismatch},
+                {"far_mismatch", far_mismatch},
                 {"cause", cause},
                 {"cause_on_a_host", cause_on_a_host},
                 {"departure", departure},

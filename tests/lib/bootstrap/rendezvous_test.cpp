@@ -216,10 +216,11 @@ bool reaches(const std::string& host, std::uint16_t port) {
   return reaches(resolve(host, port, error).at(0));
 }
 
+// Another program may listen on the same port at another address. So only the kernel can tell where a socket does not.
 TEST_CASE("rank 0 listens on MASTER_ADDR alone if that is a numeric address of its host") {
   const Fd loopback = listen_at("127.0.0.1", 0);
   CHECK(reaches("127.0.0.1", local_port(loopback)));
-  CHECK_FALSE(reaches("127.0.0.2", local_port(loopback)));
+  CHECK(local_address(loopback).with_port(0).text() == "127.0.0.1:0");
   for (const char* host :
        {"localhost", "203.0.113.7", "no.such.host.invalid"}) {  // names, and the address of another host
     CAPTURE(host);
@@ -233,7 +234,7 @@ TEST_CASE("rank 0 listens on MASTER_ADDR alone if that is a numeric address of i
     const std::string host = text.substr(text.starts_with('['), text.rfind(':') - 2 * text.starts_with('['));
     const Fd alone = listen_at(host, 0);
     CHECK(reaches(host, local_port(alone)));
-    CHECK_FALSE(reaches("127.0.0.1", local_port(alone)));
+    CHECK(local_address(alone).with_port(0).text() == text);
   }
 }
 

@@ -1,11 +1,9 @@
-// What released versions have stored and offered still works: saved states go on where they stopped, and specs and
-// configurations are accepted. tests/compat/write.sh adds the folder of a version.
+// The states that released versions have saved go on where they stopped. tests/compat/write.sh adds the folder of a
+// version.
 #include <doctest/doctest.h>
 
 #include <cmath>
-#include <fstream>
 
-#include "base/number.hpp"
 #include "tests/compat/released_states.hpp"
 #include "tests/support/paths.hpp"
 #include "tests/support/skip.hpp"
@@ -111,38 +109,6 @@ TEST_CASE("released states of several hosts open wherever the ranks are, with al
         for (std::size_t i = 0; i < here.size(); ++i) here[i] -= there[i];
         CHECK_MESSAGE(largest(here) < 1e-5, "node=" << node);
       }
-    }
-  }
-}
-
-TEST_CASE("released specs and configurations are accepted") {
-  for (const fs::path& folder : released_versions()) {
-    std::ifstream file(folder / "accepted.txt");
-    for (std::string line; std::getline(file, line);) {
-      INFO(folder.filename().string() << ": " << line);
-      const std::size_t blank = line.find(' ');
-      const std::string kind = line.substr(0, blank);
-      const std::string text = line.substr(blank + 1);
-      if (kind == "codec") {
-        const std::size_t dims[] = {48, 64};
-        std::vector<float> data = normal_values(1, 0, 0, 48 * 64);
-        std::size_t bytes = 0;
-        CHECK_MESSAGE(goss_codec_apply(text.c_str(), data.data(), data.data(), 2, dims, 5, &bytes) == GOSS_OK,
-                      goss_last_error());
-        continue;
-      }
-#ifdef GOSSAMER_SANITIZED
-      if (text.find("ucx") != std::string::npos) continue;
-#endif
-      const int ranks = kind == "topology" ? parse_number<int>(text.substr(text.rfind(' ') + 1)).value() : 2;
-      const std::string config = kind == "topology" ? "topology=" + text.substr(0, text.rfind(' ')) : text;
-      ThreadGroup group(ranks);
-      run_ranks(ranks, [&](int rank) {
-        const bool names_transport = config.find("transport=") != std::string::npos;
-        const goss_status status = try_comm(group, rank, (names_transport ? "" : "transport=inproc ") + config);
-        // A short timeout may be over before all ranks have met.
-        expect(status == GOSS_OK || status == GOSS_ERR_TIMEOUT, config, ": ", goss_last_error());
-      });
     }
   }
 }

@@ -7,6 +7,4 @@ source "$(dirname "${BASH_SOURCE[0]}")/../../scripts/common.sh"
 build release gossamer_tests
 folder=$root/tests/compat/$(git -C "$root" rev-parse --short=7 HEAD)
 GOSSAMER_WRITE_RELEASED=$folder "$root/build/release/tests/gossamer_tests" -tc="this version's states*" >"$logs/released.log"
-mkdir -p "$folder/gossamer"
-cp "$root/include/gossamer/gossamer.h" "$folder/gossamer/"
 echo "$folder"

@@ -72,27 +72,33 @@ contains
     end do
   end subroutine
 
-  function checkpoint()
+  ! This rank's file in the whole set, or else in the spare set. The trainers switch between the two sets.
+  function checkpoint(whole)
+    logical, intent(in) :: whole
     character(4200) :: checkpoint
+    logical :: second_is_whole
+    inquire (file=trim(folder) // "/use_second", exist=second_is_whole)
     write (checkpoint, "(2a, i0)") trim(folder), "/solver.", rank
+    if (whole .eqv. second_is_whole) checkpoint = trim(checkpoint) // ".second"
   end function
 
   subroutine save()
     integer(int8), allocatable :: state(:)
     integer :: file
     call goss_or_stop(goss_pool_save(pool, state))
-    open (newunit=file, file=checkpoint(), access="stream", status="replace")
+    open (newunit=file, file=checkpoint(whole=.false.), access="stream", status="replace")
     write (file) step, u, size(state), state
     close (file)
+    call goss_or_stop(goss_barrier(world))
   end subroutine
 
   subroutine start()
     integer(int8), allocatable :: state(:)
     integer :: file, bytes
     logical :: resumes
-    inquire (file=checkpoint(), exist=resumes)
+    inquire (file=checkpoint(whole=.true.), exist=resumes)
     if (resumes) then
-      open (newunit=file, file=checkpoint(), access="stream", status="old")
+      open (newunit=file, file=checkpoint(whole=.true.), access="stream", status="old")
       read (file) step, u, bytes
       allocate (state(bytes))
       read (file) state

@@ -38,7 +38,10 @@ world = gossamer.Comm("", MPI.COMM_WORLD)
 patch, change = torch.zeros(3, 3), torch.zeros(1)
 pool = world.pool(patch, change, capacity=50_000, stream=True, min_rows=1000, model=weights())
 
-checkpoint = folder / f"trainer.{trainers.rank}"
+# Two sets of files take turns, so that a kill during a save leaves a whole set. One file says which set that is.
+switch = folder / "use_second"
+files = [folder / f"trainer.{trainers.rank}{suffix}" for suffix in ("", ".second")]
+checkpoint, spare = reversed(files) if switch.exists() else files
 parts = {"network": network, "optimizer": optimizer, "outer": outer}
 done = 0
 if checkpoint.exists():
@@ -66,4 +69,10 @@ if trainers.rank == 0:
     pool.publish(weights())
 pool.finish()
 saved = {name: part.state_dict() for name, part in parts.items()}
-torch.save({**saved, "pool": pool.save(), "step": max(done, steps)}, checkpoint)
+torch.save({**saved, "pool": pool.save(), "step": max(done, steps)}, spare)
+world.barrier()
+if trainers.rank == 0:
+    if switch.exists():
+        switch.unlink()
+    else:
+        switch.touch()

@@ -4,6 +4,8 @@
 #include <cmath>
 #include <cstdio>
 #include <filesystem>
+#include <fstream>
+#include <stdexcept>
 #include <utility>
 
 #ifdef SURROGATE_GPU
@@ -21,6 +23,25 @@ void keep_newest(std::deque<Samples>& snapshots, int count) {
 
 std::string md_file(const std::string& base) {
   return base + ".lammps";
+}
+
+// A checkpoint has two sets of files, which take turns, so that a kill during a save leaves a whole set. The second set
+// is the whole one while the file of this name exists.
+std::string switch_file(const std::string& checkpoint) {
+  return checkpoint + ".use_second";
+}
+
+std::string whole_set(const std::string& checkpoint) {
+  return std::filesystem::exists(switch_file(checkpoint)) ? checkpoint + ".second" : checkpoint;
+}
+
+std::string spare_set(const std::string& checkpoint) {
+  return std::filesystem::exists(switch_file(checkpoint)) ? checkpoint : checkpoint + ".second";
+}
+
+void switch_sets(const std::string& checkpoint) {
+  const std::string file = switch_file(checkpoint);
+  if (!std::filesystem::remove(file) && !std::ofstream(file)) throw std::runtime_error("cannot write " + file);
 }
 
 double deviation(Ranks& ranks, const Samples& samples) {
@@ -56,7 +77,7 @@ Experiment::Experiment(MPI_Comm comm, const Settings& settings)
   }
   restore();
   if (pool_) pool_->load(std::exchange(pool_state_, {}));
-  simulation_ = std::make_unique<Simulation>(comm, settings_.melt, md_file(settings_.restart));
+  simulation_ = std::make_unique<Simulation>(comm, settings_.melt, md_file(whole_set(settings_.restart)));
 }
 
 void Experiment::run() {
@@ -149,14 +170,16 @@ CodecRecord Experiment::train(int epoch, Replica& replica, const Samples& pool, 
 // run that continues from a checkpoint computes the same as one that never stopped.
 void Experiment::close_epoch(int epoch) {
   const bool keep = !settings_.checkpoint.empty() && epoch == settings_.checkpoint_epoch;
-  simulation_->reopen(md_file(keep ? settings_.checkpoint : settings_.output));
+  const std::string base = keep ? spare_set(settings_.checkpoint) : settings_.output;
+  simulation_->reopen(md_file(base));
   if (!keep) return;
   if (pool_) pool_state_ = pool_->save();
   Archive saved;
   archive(saved);
-  saved.save(rank_file(settings_.checkpoint));
+  saved.save(rank_file(base));
   ranks_.barrier();
   if (ranks_.rank() == 0) {
+    switch_sets(settings_.checkpoint);
     std::printf("saved %s.* after epoch %d: continue with --restart %s\n", settings_.checkpoint.c_str(), epoch,
                 settings_.checkpoint.c_str());
   }
@@ -166,7 +189,7 @@ void Experiment::close_epoch(int epoch) {
 void Experiment::restore() {
   std::string problem;
   try {
-    Archive saved(rank_file(settings_.restart));
+    Archive saved(rank_file(whole_set(settings_.restart)));
     archive(saved);
   } catch (const std::exception& error) {
     problem = error.what();

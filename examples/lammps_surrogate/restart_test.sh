@@ -40,6 +40,16 @@ train restarted --restart half
 for run in saving restarted; do
   cmp -s uninterrupted.hashes "$run.hashes" || fail "the $run run ended with other weights" uninterrupted.out "$run.out"
 done
+
+# Rank 1 cannot write its file, so this run ends in the middle of a save under the same name.
+mkdir half.rank1.unfinished
+if "${mpirun[@]}" "$program" "${small[@]}" --restart half --checkpoint half --checkpoint-epoch 3 > broken.out 2>&1; then
+  fail "the save that was to fail has succeeded" broken.out
+fi
+rmdir half.rank1.unfinished
+train recovered --restart half
+cmp -s uninterrupted.hashes recovered.hashes || fail "a broken save has cost the checkpoint" broken.out recovered.out
+
 train pooled --pool 100 --checkpoint half --checkpoint-epoch 2
 train pooled_again --pool 100 --restart half
 if cmp -s uninterrupted.hashes pooled.hashes; then fail "the pool has changed nothing" pooled.out; fi

@@ -71,6 +71,7 @@ for step in range(first + 1, options.steps + 1):
             with torch.no_grad():
                 print(f"step {step}: held-out loss {model(draw(held_out, 200)):.2f}")
             state = {"model": model.state_dict(), "optimizer": optimizer.state_dict(), "steps": step}
-            torch.save(state, options.checkpoint)
+            torch.save(state, f"{options.checkpoint}.new")
+            os.replace(f"{options.checkpoint}.new", options.checkpoint)  # A kill during the save leaves the old file.
 if "RANK" in os.environ:
     torch.distributed.destroy_process_group()

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import json
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Callable, Optional
@@ -15,6 +16,8 @@ import torch
 from torch.nn.parallel import DistributedDataParallel
 from transformers import DefaultFlowCallback, Trainer, TrainerCallback
 
+from ._checks.replicas import gather_json
+from ._core.errors import refuse
 from ._core.news import warn_for_job
 from ._torch import outer
 from ._torch.islands import unwrapped
@@ -70,6 +73,8 @@ class Outer(TrainerCallback):
 
         @functools.wraps(train)  # Callbacks do not hear of the checkpoint, nor of an exception.
         def train_and_close(resume_from_checkpoint: Any = None, *arguments: Any, **named: Any) -> Any:
+            if resume_from_checkpoint is True:
+                resume_from_checkpoint = _last_whole_checkpoint(trainer.args) or True
             self._resumed_from = resume_from_checkpoint
             with self._until_end:
                 if self in trainer.callback_handler.callbacks:
@@ -189,17 +194,24 @@ class Outer(TrainerCallback):
             training.flush()
         args, own = self._trainer.args, LocalLayers(self._trainer.model, self._local).tensors()
         layers = gather(own, saves=args.should_save) if own and are_together else []
-        save(*arguments, **named)
-        folder = _checkpoint_of(args, self._trainer.state)
-        if not (args.should_save and folder.is_dir()):
-            return
-        if layers:
-            torch.save(layers, folder / _LOCAL_LAYERS)
-        self._save_state(training, folder)
+        folder, is_due = _checkpoint_of(args, self._trainer.state), args.should_save
+
+        def add_own_files(after: Callable[..., None], /, *arguments: Any, **named: Any) -> None:
+            nonlocal is_due
+            after(*arguments, **named)
+            if is_due and folder.is_dir():
+                is_due = False
+                if layers:
+                    _save_whole(layers, folder / _LOCAL_LAYERS)
+                self._save_state(training, folder)
+
+        # Our files follow the model, since Trainer ends by marking the checkpoint as whole and deleting older ones.
+        with wrapped(self._trainer, "save_model", add_own_files):
+            add_own_files(save, *arguments, **named)  # A subclass may save without save_model.
 
     def _save_state(self, training: Training, folder: Path) -> None:
         if not self._trainer.args.save_only_model and (state := training.state()) is not None:
-            torch.save(state, folder / _STATE)
+            _save_whole(state, folder / _STATE)
 
     def _load_best_model(self, load: Callable[[], None]) -> None:
         load()
@@ -208,7 +220,10 @@ class Outer(TrainerCallback):
     def _resume(self, training: Training, folder: Path) -> None:
         self._restore_local_layers(folder)
         comm, file = training.outer.comm, folder / _STATE
-        if all(each == b"1" for each in comm.allgather(b"1" if file.is_file() else b"0")):
+        steps, have_file = zip(*gather_json(comm, [self._trainer.state.global_step, file.is_file()]))
+        if len(set(steps)) > 1:
+            refuse(f"the ranks resume from the steps {list(steps)}: copy the newest checkpoint to all hosts")
+        if all(have_file):
             training.load(torch.load(file, weights_only=True))
         else:
             text = f"gossamer: not all ranks find {file}, so the outer momentum begins anew"
@@ -238,3 +253,20 @@ class Outer(TrainerCallback):
 
 def _checkpoint_of(args: Any, state: Any) -> Path:
     return Path(args.output_dir, f"checkpoint-{state.global_step}")
+
+
+def _last_whole_checkpoint(args: Any) -> Optional[str]:
+    """Trainer would take the last folder, even if a kill has cut it short. It writes its own state last."""
+    folders = {}
+    for file in Path(args.output_dir).glob("checkpoint-*/trainer_state.json"):
+        with contextlib.suppress(ValueError):
+            json.loads(file.read_bytes())
+            folders[int(file.parent.name.removeprefix("checkpoint-"))] = str(file.parent)
+    return folders[max(folders)] if folders else None
+
+
+def _save_whole(value: Any, file: Path) -> None:
+    """A kill leaves no part of a file under this name."""
+    draft = file.with_suffix(".new")
+    torch.save(value, draft)
+    draft.replace(file)

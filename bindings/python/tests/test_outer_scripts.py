@@ -6,6 +6,7 @@ import copy
 import io
 import os
 import re
+import signal
 import tempfile
 import time
 import types
@@ -598,6 +599,26 @@ class Example(Case):
                 losses += re.findall(r"step (\d+): held-out loss (.*)", "".join(each.stdout for each in ended))
         self.assertEqual([step for step, _ in losses], ["100", "200"])
         self.assertLess(float(losses[1][1]), float(losses[0][1]))
+
+    def test_a_kill_during_the_save_of_the_gpt_leaves_its_checkpoint(self):
+        root = Path(__file__).resolve().parents[3]
+        program = """
+import os, resource, runpy, signal, sys
+sys.stdout.reconfigure(line_buffering=True)
+del os.environ["RANK"], os.environ["WORLD_SIZE"]
+if sys.argv[-1] == "2":  # A large file ends the process.
+    signal.signal(signal.SIGXFSZ, signal.SIG_DFL)
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    resource.setrlimit(resource.RLIMIT_FSIZE, (200_000, 200_000))
+runpy.run_path(sys.argv.pop(1), run_name="__main__")
+"""
+        with tempfile.TemporaryDirectory() as folder:
+            script = [root / "examples/recipes/train_gpt.py", root / "docs/outer.md", "--checkpoint", f"{folder}/saved"]
+            for steps, code in ("1", 0), ("2", -signal.SIGXFSZ):
+                (ended,) = run_processes(1, program, [*script, "--steps", steps])
+                self.assertEqual(ended.returncode, code, ended.stderr)
+            self.assertIn("step 2:", ended.stdout)
+            self.assertEqual(torch.load(f"{folder}/saved")["steps"], 1)
 
 
 class Stacks(Case):

@@ -14,6 +14,7 @@ import tempfile
 import unittest
 import warnings
 from pathlib import Path
+from unittest import mock
 
 import lightning
 import peft
@@ -415,6 +416,44 @@ class Transformers(Case):
         trainer.train()
         self.assertLess(float((flat(net) - oracle(everybodys(net.batches), stop=2 * EVERY)).abs().max()), 1e-7)
         self.assertTrue((folder / f"checkpoint-{2 * EVERY}/gossamer_outer.pt").is_file())
+
+    def test_a_kill_in_any_file_of_a_save_leaves_a_checkpoint_that_resumes_whole(self):
+        """A copy of the folder, in which the file that is being written is cut short, is what a kill would leave."""
+
+        def train(folder, checkpoint=None):
+            trainer = self.trainer(folder, net := Net(RANK), save_steps=FLUSH_EVERY, save_total_limit=1)
+            trainer.add_callback(gossamer.transformers.Outer(trainer, CONFIG, local=["layers.2"]))
+            trainer.train(checkpoint)
+            dist.barrier()
+            return flat(net)
+
+        def with_kills(write):
+            def write_and_copy(value, path, *arguments, **named):
+                write(value, path, *arguments, **named)
+                if RANK == 0 and f"/checkpoint-{2 * FLUSH_EVERY}/" in str(path):
+                    left.append(shutil.copytree(folder, f"{folder}.{len(left)}"))
+                    os.truncate(Path(left[-1], Path(path).relative_to(folder)), 10)
+
+            return write_and_copy
+
+        folder, left, states = next(FOLDERS), [], transformers.TrainerState
+        with mock.patch("torch.save", with_kills(torch.save)):
+            with mock.patch.object(states, "save_to_json", with_kills(states.save_to_json)):
+                whole = train(folder)
+        left = everybodys(left)[0]
+        self.assertGreaterEqual(len(left), 5)
+        for each in left:
+            self.assertTrue(Path(each, f"checkpoint-{FLUSH_EVERY}").is_dir(), each)
+        dist.barrier()
+        for each in left:
+            with warnings_of_gossamer() as said:
+                self.assertLess(float((train(each, True) - whole).abs().max()), 1e-6)
+            self.assertEqual(said, [])
+
+    def test_ranks_that_find_different_checkpoints_are_refused(self):
+        self.train(folder := next(FOLDERS))
+        with self.assertRaisesRegex(gossamer.ArgumentError, r"from the steps \[7, 14\]"):
+            self.train(next(FOLDERS), str(folder / f"checkpoint-{(1 + RANK) * FLUSH_EVERY}"))
 
     def test_a_model_that_rank_0_saves_alone_is_named(self):
         class Saving(transformers.TrainerCallback):

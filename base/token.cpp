@@ -3,7 +3,6 @@
 #include <sys/random.h>
 
 #include <cerrno>
-#include <fstream>
 #include <system_error>
 
 #include "base/error.hpp"
@@ -11,15 +10,17 @@
 namespace gossamer {
 
 // std::random_device will not do: libstdc++ takes the processor's RDSEED, which has returned zeros on some models.
+void fill_randomly(MutableBytes bytes) {
+  while (getrandom(bytes.data(), bytes.size(), 0) != std::ssize(bytes)) {
+    if (errno == EINTR) continue;
+    fail(Status::system, "no random numbers: getrandom says '", std::generic_category().message(errno), "'");
+  }
+}
+
 std::uint64_t random_token() {
   std::uint64_t token = 0;
-  do {
-    if (getrandom(&token, sizeof token, 0) == sizeof token) return token;
-  } while (errno == EINTR);
-  const std::string why = std::generic_category().message(errno);
-  // Old kernels lack the system call, and some sandboxes forbid it.
-  if (std::ifstream("/dev/urandom", std::ios::binary).read(reinterpret_cast<char*>(&token), sizeof token)) return token;
-  fail(Status::system, "no random numbers: getrandom says '", why, "', and /dev/urandom cannot be read");
+  fill_randomly(std::as_writable_bytes(std::span(&token, 1)));
+  return token;
 }
 
 }  // namespace gossamer

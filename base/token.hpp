@@ -2,9 +2,13 @@
 
 #include <cstdint>
 
+#include "base/bytes.hpp"
+
 namespace gossamer {
 
-/// 64 random bits from the kernel, which nobody outside this process can guess. Throws `system`.
+/// Fills up to 256 bytes from the kernel, so that nobody outside this process can guess them. Throws `system`.
+void fill_randomly(MutableBytes bytes);
+/// 64 such bits.
 std::uint64_t random_token();
 
 }  // namespace gossamer

@@ -50,6 +50,9 @@ gossamer_require_version(Highway ${HWY_VERSION} 1.0.3)
 pkg_check_modules(PUGIXML IMPORTED_TARGET pugixml)
 gossamer_require(PUGIXML_FOUND libpugixml-dev)
 gossamer_require_version(pugixml ${PUGIXML_VERSION} 1.11)
+pkg_check_modules(LIBSSL libssl)  # only its headers: the library is opened at run time
+gossamer_require(LIBSSL_FOUND libssl-dev)
+gossamer_require_version(OpenSSL ${LIBSSL_VERSION} 1.1.1)
 pkg_check_modules(PMIX pmix)  # only its header, and only if it is there: the library is opened at run time
 find_package(Boost QUIET)
 gossamer_require(Boost_FOUND libboost-dev)

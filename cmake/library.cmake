@@ -109,6 +109,7 @@ gossamer_take_units(gossamer_cold lib/membership/group "^lib/membership/group/" 
 gossamer_take_units(gossamer_cold lib/membership "^(net|lib/bootstrap|lib/membership)/" 40)
 gossamer_reuse_headers(gossamer_cold gossamer_hot)
 target_compile_options(gossamer_cold PRIVATE $<$<CONFIG:Release>:-Og>)
+target_include_directories(gossamer_cold SYSTEM PRIVATE ${LIBSSL_INCLUDE_DIRS})
 if(PMIX_FOUND)
   target_include_directories(gossamer_cold SYSTEM PRIVATE ${PMIX_INCLUDE_DIRS})
   target_compile_definitions(gossamer_cold PRIVATE GOSSAMER_PMIX)

@@ -7,7 +7,7 @@ namespace gossamer {
 
 void Acceptor::accept(const Handshake& handshake, const std::function<void(Connection&)>& greet) {
   for (std::size_t accepted = 0; accepted < limits_.connections && may_accept(); ++accepted) {
-    Fd socket = accept_on(listener_);
+    Fd socket = listener_.accept();
     if (!socket.valid()) {
       if (errno != EMFILE && errno != ENFILE) return;
       rests_until_ = Clock::now() + limits_.rest;
@@ -34,13 +34,14 @@ bool Acceptor::may_accept() const noexcept {
 }
 
 void Acceptor::make_room() {
-  const auto silent = std::ranges::find_if(
-      pending_, [this](const Connection& each) { return each.transcript.empty() && may_close(each); });
+  const auto silent = std::ranges::find_if(pending_, [this](const Connection& each) {
+    return each.transcript.empty() && !each.stream.has_answered() && may_close(each);
+  });
   if (!pending_.empty()) pending_.erase(silent == pending_.end() ? pending_.begin() : silent);
 }
 
 void Acceptor::add_to(std::vector<pollfd>& ready) const {
-  ready.push_back({may_accept() ? fd() : -1, POLLIN, 0});
+  for (const Fd& socket : listener_.sockets()) ready.push_back({may_accept() ? socket.get() : -1, POLLIN, 0});
   for (const Connection& connection : pending_) ready.push_back({connection.stream.fd(), POLLIN, 0});
 }
 

@@ -6,11 +6,13 @@
 
 #include "base/deadline.hpp"
 #include "net/frame_stream.hpp"
+#include "net/port.hpp"
 
 namespace gossamer {
 
-/// An Acceptor owns a listening socket, and holds the accepted connections until their handshakes end. To make room it
-/// closes the oldest connection without a transcript, or else the oldest. No function blocks.
+/// An Acceptor owns a listening port, and holds the accepted connections until their handshakes end. To make room it
+/// closes the oldest connection that has neither a transcript nor a valid start of TLS, or else the oldest. No function
+/// blocks.
 class Acceptor {
  public:
   struct Connection {
@@ -31,17 +33,17 @@ class Acceptor {
   /// A handshake reads what has arrived, and may take the stream. It returns true when it has ended, well or badly.
   using Handshake = std::function<bool(Connection&)>;
 
-  Acceptor(Fd listener, const Limits& limits) noexcept : listener_(std::move(listener)), limits_(limits) {}
+  Acceptor(Port listener, const Limits& limits) noexcept : listener_(std::move(listener)), limits_(limits) {}
 
-  [[nodiscard]] int fd() const noexcept { return listener_.get(); }
-  [[nodiscard]] std::uint16_t port() const { return local_port(listener_); }
+  [[nodiscard]] const Port& listener() const noexcept { return listener_; }
+  [[nodiscard]] std::uint16_t port() const { return listener_.number(); }
   /// Continues the handshakes of the connections that are held, oldest first.
   void serve(const Handshake& handshake) { pending_.remove_if(std::cref(handshake)); }
   /// Accepts the connections that wait, and begins their handshakes. If this side speaks first, `greet` does that.
   void accept(const Handshake& handshake, const std::function<void(Connection&)>& greet = {});
-  /// Appends the descriptors that serve() and accept() wait for. The first is that of the listening socket.
+  /// Appends the descriptors that serve() and accept() wait for. The first are those of the port.
   void add_to(std::vector<pollfd>& ready) const;
-  /// Closes the listening socket and the connections that are held.
+  /// Closes the port and the connections that are held.
   void close() noexcept { *this = Acceptor({}, limits_); }
 
  private:
@@ -49,7 +51,7 @@ class Acceptor {
   [[nodiscard]] bool may_accept() const noexcept;
   void make_room();
 
-  Fd listener_;
+  Port listener_;
   Limits limits_;
   Clock::time_point rests_until_{};
   std::list<Connection> pending_;  // The oldest comes first.

@@ -8,7 +8,17 @@
 namespace gossamer {
 namespace {
 
-constexpr std::size_t kBytesOfOneCall = std::size_t{64} << 10;  // They stay in the cache between cipher and system.
+/// Adds its lifetime to a sum.
+class Stopwatch {
+ public:
+  explicit Stopwatch(Clock::duration& sum) noexcept : sum_(sum) {}
+  ~Stopwatch() { sum_ += Clock::now() - start_; }
+  Stopwatch(Stopwatch&&) = delete;
+
+ private:
+  Clock::duration& sum_;
+  Clock::time_point start_ = Clock::now();
+};
 
 iovec part_with(Bytes bytes) noexcept {
   return {const_cast<std::byte*>(bytes.data()), bytes.size()};
@@ -43,7 +53,8 @@ void ByteStream::encrypt(const Secret& secret, TlsRole role, Bytes arrived, std:
     throw;
   }
   send_records();
-  feed(arrived);
+  tls_->feed(arrived);
+  note_arrival(arrived);
 }
 
 // ---- Sending -------------------------------------------------------------------------------------------------------
@@ -79,11 +90,12 @@ std::optional<std::size_t> ByteStream::send_encrypted(std::span<const iovec> par
     if (!are_sent && taken == 0) return std::nullopt;
     if (!are_sent.value_or(false)) return taken;
     taken += std::exchange(encrypted_, 0);
+    const Stopwatch stopwatch(tls_time_);
     std::size_t skipped = taken;
     for (const iovec& part : parts) {
       const Bytes rest = bytes_at(part).subspan(std::min(skipped, part.iov_len));
       skipped -= part.iov_len - rest.size();
-      const Bytes plain = rest.first(std::min(rest.size(), kBytesOfOneCall - encrypted_));
+      const Bytes plain = rest.first(std::min(rest.size(), kTlsBatchBytes - encrypted_));
       tls_->encrypt(plain);
       encrypted_ += plain.size();
     }
@@ -112,9 +124,11 @@ std::size_t ByteStream::receive(std::span<const iovec> parts) {
   if (tls_ == nullptr) return receive_from_socket(parts);
   // A caller that goes on while holds_bytes() thus comes to an end, however fast the other side sends.
   if (!holds_bytes_) {
-    std::array<std::byte, kBytesOfOneCall> records;
-    const iovec part = part_with(records);
-    feed(Bytes(records).first(receive_from_socket({&part, 1})));
+    const MutableBytes room = tls_->room();
+    const iovec part = part_with(room);
+    const std::size_t bytes = receive_from_socket({&part, 1});
+    tls_->arrived(bytes);
+    note_arrival(room.first(bytes));
   }
   try {
     return holds_bytes_ ? decrypt(parts) : 0;
@@ -136,11 +150,10 @@ std::size_t ByteStream::receive_from_socket(std::span<const iovec> parts) noexce
   }
 }
 
-void ByteStream::feed(Bytes records) {
+void ByteStream::note_arrival(Bytes records) {
   constexpr std::size_t kFirstBytes = 4;
   const Bytes first = records.first(std::min(records.size(), kFirstBytes - first_bytes_.size()));
   first_bytes_.insert(first_bytes_.end(), first.begin(), first.end());
-  tls_->feed(records);
   holds_bytes_ = !records.empty();
 }
 
@@ -148,9 +161,11 @@ std::size_t ByteStream::decrypt(std::span<const iovec> parts) {
   holds_bytes_ = false;
   if (is_shaking_hands_) {
     is_shaking_hands_ = !tls_->shake_hands();
+    has_answered_ |= !tls_->output().empty();
     send_records();  // A handshake has some hundred bytes, which a new connection always takes.
     if (is_shaking_hands_) return 0;
   }
+  const Stopwatch stopwatch(tls_time_);
   std::size_t filled = 0;
   for (const iovec& part : parts) {
     const std::size_t bytes = tls_->decrypt(bytes_at(part));

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
+#include "base/deadline.hpp"
 #include "net/socket.hpp"
 #include "net/tls.hpp"
 
@@ -30,8 +31,12 @@ class ByteStream {
   [[nodiscard]] bool is_encrypted() const noexcept { return tls_ != nullptr; }
   /// While this is true, receive() continues the handshake, and send() takes nothing.
   [[nodiscard]] bool is_shaking_hands() const noexcept { return is_shaking_hands_; }
+  /// Whether the other side's first message of TLS has passed. A client needs the secret to make that message.
+  [[nodiscard]] bool has_answered() const noexcept { return has_answered_; }
   /// Up to four bytes, with which the other side has begun the handshake.
   [[nodiscard]] Bytes first_bytes() const noexcept { return first_bytes_; }
+  /// The time that encrypting and decrypting have taken since the last call.
+  Clock::duration take_tls_time() noexcept { return std::exchange(tls_time_, {}); }
 
   /// Returns how many bytes the system has taken, or nothing if the connection is broken. The next call must begin with
   /// all bytes that have not been taken, since some of them may be encrypted already.
@@ -51,7 +56,7 @@ class ByteStream {
   std::size_t receive_from_socket(std::span<const iovec> parts) noexcept;
   std::optional<std::size_t> send_encrypted(std::span<const iovec> parts);
   std::optional<bool> send_records() noexcept;
-  void feed(Bytes records);
+  void note_arrival(Bytes records);
   std::size_t decrypt(std::span<const iovec> parts);
   void end_for_bad_records() noexcept;
 
@@ -61,8 +66,10 @@ class ByteStream {
 
   std::unique_ptr<Tls> tls_;
   bool is_shaking_hands_ = false;
+  bool has_answered_ = false;
   bool holds_bytes_ = false;
   std::vector<std::byte> first_bytes_;
+  Clock::duration tls_time_{};
   std::size_t encrypted_ = 0;     // The output of tls_ has the records of so many of the caller's bytes.
   std::size_t records_sent_ = 0;  // The system has taken so many bytes of that output.
 };

@@ -14,12 +14,13 @@ void reset_connection(FrameStream& stream) noexcept {
 }
 
 Connector::Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, const Frame& answer,
-                     const Secret& secret)
+                     const Secret& secret, TlsUse use)
     : Connector(std::move(candidates), answer.payload.size(), [answer](Attempt&, const Frame& frame) {
         return frame.kind == answer.kind && frame.payload == answer.payload ? Progress::succeeded : Progress::failed;
       }) {
   greeting_ = std::move(greeting);
   secret_ = secret;
+  use_ = use;
   is_persistent_ = false;
 }
 
@@ -60,17 +61,27 @@ Connector::Progress Connector::advance(Attempt& attempt) {
   }
   try {
     if (!std::exchange(attempt.connected, true)) {
-      attempt.stream.encrypt(secret_, TlsRole::client);
-      if (greeting_) attempt.stream.send(greeting_->kind, greeting_->payload);
+      const bool is_public = use_ == TlsUse::if_public && has_public_end(attempt.stream.socket());
+      if (is_public) attempt.stream.send(kStartTls, {});
+      greet(attempt.stream, is_public || use_ == TlsUse::always);
     }
     const std::optional<Frame> frame = attempt.stream.next();
     if (!frame) return attempt.stream.ended() ? note_failure(attempt.candidate, "turned away") : Progress::none;
+    if (frame->kind == kStartTls && use_ == TlsUse::if_public && !attempt.stream.is_encrypted()) {
+      greet(attempt.stream, true);
+      return Progress::none;
+    }
     if (const Progress progress = handshake_(attempt, *frame); progress != Progress::failed) return progress;
   } catch (const Error& error) {
     if (error.status() == Status::mismatch) return note_failure(attempt.candidate, refusal_ = error.what());
     if (error.status() == Status::system) return note_failure(attempt.candidate, error.what());  // of OpenSSL
   }
   return note_failure(attempt.candidate, "somebody else answers there");
+}
+
+void Connector::greet(FrameStream& stream, bool by_tls) const {
+  if (by_tls) stream.encrypt(secret_, TlsRole::client);
+  if (greeting_) stream.send(greeting_->kind, greeting_->payload);
 }
 
 Connector::Progress Connector::note_failure(std::size_t candidate, const std::string& why) {

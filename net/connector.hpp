@@ -18,6 +18,8 @@ void reset_connection(FrameStream& stream) noexcept;
 class Connector {
  public:
   static constexpr double kHandshakeSeconds = 10;  ///< After this time a persistent connector gives an attempt up.
+  /// Under TlsUse::if_public a side that sees a public address sends a frame of this kind. The caller then begins TLS.
+  static constexpr std::uint32_t kStartTls = 0x534C54;
 
   struct Attempt {
     FrameStream stream;
@@ -32,9 +34,9 @@ class Connector {
 
   /// This connector tries each address once, sends `greeting` if there is one, and expects `answer`. It gives up no
   /// attempt that has not failed: a busy process may answer late, and would take a dropped connection for a death.
-  /// With a secret both frames go by TLS.
+  /// With a secret both frames go by TLS, as far as `use` says.
   Connector(std::vector<SocketAddress> candidates, std::optional<Frame> greeting, const Frame& answer,
-            const Secret& secret = {});
+            const Secret& secret = {}, TlsUse use = TlsUse::always);
   /// This connector is persistent: it tries the addresses again and again, and resets attempts that fail or stall.
   Connector(std::vector<SocketAddress> candidates, std::size_t frame_bytes, Handshake handshake)
       : candidates_(std::move(candidates)), frame_bytes_(frame_bytes), handshake_(std::move(handshake)) {}
@@ -64,11 +66,13 @@ class Connector {
  private:
   void begin_next(Clock::time_point now);
   Progress advance(Attempt& attempt);
+  void greet(FrameStream& stream, bool by_tls) const;
   Progress note_failure(std::size_t candidate, const std::string& why);
 
   std::vector<SocketAddress> candidates_;
   std::optional<Frame> greeting_;
   Secret secret_;
+  TlsUse use_ = TlsUse::always;
   std::size_t frame_bytes_;
   Handshake handshake_;
   bool is_persistent_ = true;

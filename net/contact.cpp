@@ -1,6 +1,5 @@
 #include "net/contact.hpp"
 
-#include <arpa/inet.h>
 #include <net/if.h>
 #include <netinet/in.h>
 
@@ -27,8 +26,9 @@ int turn_of(const DeviceAddress& entry, std::string_view interface) {
   return entry.address.is_ipv6() ? 2 : 1;
 }
 
-std::vector<SocketAddress> addresses_of_host(std::string_view interface) {
-  const std::vector<DeviceAddress> all = device_addresses();
+std::vector<SocketAddress> addresses_of_host(std::string_view interface, const Binding& binding) {
+  std::vector<DeviceAddress> all = device_addresses();
+  std::erase_if(all, [&](const DeviceAddress& each) { return !binding.includes(each.address); });
   std::vector<SocketAddress> addresses;
   for (int turn = 0; turn <= 3; ++turn) {
     for (const DeviceAddress& entry : all) {
@@ -40,8 +40,8 @@ std::vector<SocketAddress> addresses_of_host(std::string_view interface) {
 
 }  // namespace
 
-Contact Contact::of_listener(std::uint16_t port, std::string_view interface) {
-  return {random_token(), port, host_name().substr(0, kHostBytes), addresses_of_host(interface)};
+Contact Contact::of_listener(std::uint16_t port, std::string_view interface, const Binding& binding) {
+  return {random_token(), port, host_name().substr(0, kHostBytes), addresses_of_host(interface, binding)};
 }
 
 void Contact::add_outer_address(const SocketAddress& address) {
@@ -98,10 +98,8 @@ Contact Contact::from_blob(Bytes blob) {
 
 std::vector<SocketAddress> Contact::candidates(bool same_host) const {
   std::vector<SocketAddress> all;
-  if (same_host) {
-    all.push_back(SocketAddress::of_ip(bytes_in(htonl(INADDR_LOOPBACK))));
-    all.push_back(SocketAddress::of_ip(std::as_bytes(std::span(in6addr_loopback.s6_addr))));
-  }
+  // Not ::1, which a port that is bound to the loopback leaves free: a stranger could take the call there.
+  if (same_host) all.push_back(SocketAddress::loopback());
   all.insert(all.end(), addresses.begin(), addresses.end());
   for (SocketAddress& address : all) address = address.with_port(port);
   return all;

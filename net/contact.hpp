@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/bytes.hpp"
-#include "net/socket.hpp"
+#include "net/port.hpp"
 
 namespace gossamer {
 
@@ -20,10 +20,9 @@ struct Contact {
   std::string host;                      ///< name, for messages
   std::vector<SocketAddress> addresses;  ///< in the order in which to try them; without port
 
-  /// For a socket that listens on `port` of all interfaces of this host. The addresses of the network device
-  /// `interface` come first, if it is one with IP addresses. Link-local addresses are left out, and so is the loopback
-  /// unless `interface` names it.
-  static Contact of_listener(std::uint16_t port, std::string_view interface);
+  /// For a port of this host with that binding. The addresses of the network device `interface` come first, if it is
+  /// one with IP addresses. Link-local addresses are left out, and so is the loopback unless `interface` names it.
+  static Contact of_listener(std::uint16_t port, std::string_view interface, const Binding& binding = {});
   /// Throws `corrupt` for anything that blob() cannot return.
   static Contact from_blob(Bytes blob);
   /// Has kBlobBytes bytes.
@@ -33,7 +32,7 @@ struct Contact {
   /// Another host sees this host at that address, which may belong to a router with NAT. The router may forward the
   /// port, so the address becomes the last to try. Known, loopback and link-local addresses are ignored.
   void add_outer_address(const SocketAddress& address);
-  /// The addresses with the port. `same_host`: the loopback addresses come first.
+  /// The addresses with the port. `same_host`: 127.0.0.1 comes first.
   [[nodiscard]] std::vector<SocketAddress> candidates(bool same_host) const;
   /// "10.0.0.3:4242, [fd00::3]:4242", as other hosts try them.
   [[nodiscard]] std::string addresses_text() const;

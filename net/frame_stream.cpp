@@ -39,7 +39,7 @@ std::string secrets_differ(bool is_set_here, bool is_set_there) {
   const char* const what = !is_set_there ? "no secret, and this process has one"
                            : is_set_here ? "another secret"
                                          : "a secret, and this process has none";
-  return sentence(" has ", what, ": give all processes the same secret_file= or GOSSAMER_SECRET");
+  return sentence(" has ", what, ". ", cure_for_secret());
 }
 
 /// Bytes that have come behind the last frame belong to the handshake, so nobody can slip a frame in before it.
@@ -154,7 +154,7 @@ void FrameStream::fail_for_opening(Bytes first) const {
   if (!is_tls(first) && !std::ranges::equal(first, std::as_bytes(std::span(kMagic)))) {
     fail(Status::corrupt, "bytes arrived that are no Gossamer message");
   }
-  fail(Status::mismatch, other_process(), secrets_differ(is_encrypted(), is_tls(first)));
+  throw WrongSecretError(Status::mismatch, other_process() + secrets_differ(is_encrypted(), is_tls(first)));
 }
 
 void FrameStream::fail_for_handshake(const Error& error) const {

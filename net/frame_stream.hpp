@@ -25,8 +25,8 @@ std::string secrets_differ(bool is_set_here, bool is_set_there);
 
 /// A connected non-blocking socket that carries frames (magic, kind, length, payload). No function blocks. For one
 /// thread at a time. The other side is not trusted: next() throws `corrupt` for bytes that are no frame and for a frame
-/// longer than the limit, and `mismatch` if the two sides do not have the same secret, or if OpenSSL refuses
-/// their handshake. The stream must then not be used any more.
+/// longer than the limit, and `mismatch` if OpenSSL refuses the handshake. That is a WrongSecretError if the two sides
+/// do not have the same secret. The stream must then not be used any more.
 class FrameStream {
  public:
   /// `largest`: the limit for the payload of a received frame, in bytes.
@@ -40,6 +40,8 @@ class FrameStream {
   /// client throws `mismatch` if this host's OpenSSL forbids the handshake.
   void encrypt(const Secret& secret, TlsRole role);
   [[nodiscard]] bool is_encrypted() const noexcept { return bytes_.is_encrypted(); }
+  /// See ByteStream::has_answered().
+  [[nodiscard]] bool has_answered() const noexcept { return bytes_.has_answered(); }
 
   /// Ends the framing: returns the connection, and what has been read beyond the last frame.
   std::pair<ByteStream, std::vector<std::byte>> release();

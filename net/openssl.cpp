@@ -14,27 +14,28 @@ void* open_libssl() {
     const char* const reason = dlerror();
     reasons += sentence(reasons.empty() ? "" : "; ", reason == nullptr ? name : reason);
   }
-  fail(Status::unsupported, "a secret needs OpenSSL, which cannot be loaded (", reasons, "): install OpenSSL");
+  fail(Status::unsupported, "the job's secret needs OpenSSL, which cannot be loaded (", reasons, "): install libssl");
 }
 
 }  // namespace
 
 /// dlsym() also looks in libcrypto, on which libssl depends.
-OpenSsl::Symbol OpenSsl::find(const char* name) {
+void* OpenSsl::find(const char* name) {
   static void* const library = open_libssl();
-  if (void* const function = dlsym(library, name)) return {function};
-  fail(Status::unsupported, "a secret needs OpenSSL 1.1.1 or later with pre-shared keys, and this host's lacks ", name);
+  if (void* const function = dlsym(library, name)) return function;
+  fail(Status::unsupported,
+       "the job's secret needs OpenSSL 1.1.1 or later with pre-shared keys, and this host's lacks ", name);
 }
 
 OpenSsl::OpenSsl() {
   // The library's threads may still send while the program exits.
-  if (OPENSSL_init_ssl(kNoCleanupAtExit, nullptr) == 1) return;
+  if (OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, nullptr) == 1) return;
   fail(Status::system, "OpenSSL does not start (", take_failure().words, "): check this host's openssl.cnf");
 }
 
 /// The first error is the cause of the others.
 OpenSsl::Failure OpenSsl::take_failure() const {
-  constexpr unsigned long kReasonBits = 0xFFF;  // Later versions have more bits, which the reasons of TLS leave alone.
+  constexpr unsigned long kReasonBits = 0xFFF;  // ERR_GET_REASON() depends on the version, but these bits do not.
   const unsigned long error = ERR_get_error();
   ERR_clear_error();
   if (error == 0) return {0, "OpenSSL gives no reason"};

@@ -13,16 +13,18 @@ constexpr double kLongestSecondTurnSeconds = 4;  // enough to try eight addresse
 
 }  // namespace
 
-RankHandshakes::RankHandshakes(Acceptor& acceptor, std::uint64_t token, const Secret& secret, double timeout_seconds)
+RankHandshakes::RankHandshakes(Acceptor& acceptor, std::uint64_t token, const Secret& secret, double timeout_seconds,
+                               TlsUse use)
     : acceptor_(acceptor),
       token_(token),
       secret_(secret),
+      use_(secret.is_set() ? use : TlsUse::never),
       second_turn_seconds_(std::min(kLongestSecondTurnSeconds, timeout_seconds / 3)) {}
 
 void RankHandshakes::connect(int rank, std::vector<SocketAddress> candidates, const Hello& hello, std::uint64_t answer,
                              Turn turn) {
   Connector connector(std::move(candidates), Frame{kRankHello, blob_with(hello)},
-                      Frame{kRankWelcome, blob_with(answer)}, secret_);
+                      Frame{kRankWelcome, blob_with(answer)}, secret_, use_);
   outgoing_.push_back({rank, hello.index, turn, std::move(connector)});
 }
 
@@ -30,7 +32,9 @@ std::vector<RankHandshakes::Outcome> RankHandshakes::step(const Admission& admit
   std::vector<Outcome> outcomes;
   const auto handshake = [&](Acceptor::Connection& each) { return answer_hello(each.stream, admit, outcomes); };
   acceptor_.serve(handshake);
-  acceptor_.accept(handshake, [this](Acceptor::Connection& each) { each.stream.encrypt(secret_, TlsRole::server); });
+  acceptor_.accept(handshake, [this](Acceptor::Connection& each) {
+    if (use_ == TlsUse::always) each.stream.encrypt(secret_, TlsRole::server);
+  });
   outgoing_.remove_if([&](Outgoing& each) { return is_over(each, outcomes); });
   return outcomes;
 }
@@ -62,9 +66,21 @@ bool RankHandshakes::has_first_hello_under_way(int rank) {
   });
 }
 
+/// Behind NAT only this side may see a public address. The caller then repeats its hello by TLS.
+bool RankHandshakes::begins_tls(FrameStream& stream, const Frame& first) const {
+  if (use_ != TlsUse::if_public || stream.is_encrypted()) return false;
+  if (first.kind != Connector::kStartTls) {
+    if (!has_public_end(stream.socket())) return false;
+    stream.send(Connector::kStartTls, {});
+  }
+  stream.encrypt(secret_, TlsRole::server);
+  return true;
+}
+
 bool RankHandshakes::answer_hello(FrameStream& stream, const Admission& admit, std::vector<Outcome>& outcomes) {
   try {
-    const std::optional<Frame> frame = stream.next();
+    std::optional<Frame> frame = stream.next();
+    if (frame && begins_tls(stream, *frame)) frame = stream.next();
     if (!frame) return stream.ended();
     const auto hello = ByteReader(frame->payload).get<Hello>();
     if (frame->kind != kRankHello || hello.token != token_ || has_first_hello_under_way(hello.rank)) return true;

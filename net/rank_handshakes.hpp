@@ -31,8 +31,9 @@ class RankHandshakes {
   using Admission = std::function<std::optional<std::uint64_t>(int rank, std::uint32_t index)>;
 
   /// `acceptor` must outlive this object, and take frames of the size of a Hello. Others must say `token`. With a
-  /// secret all connections are TLS from their first byte on. The caller waits for `timeout_seconds`.
-  RankHandshakes(Acceptor& acceptor, std::uint64_t token, const Secret& secret, double timeout_seconds);
+  /// secret the connections go by TLS, as far as `use` says. The caller waits for `timeout_seconds`.
+  RankHandshakes(Acceptor& acceptor, std::uint64_t token, const Secret& secret, double timeout_seconds,
+                 TlsUse use = TlsUse::always);
 
   /// Begins to connect to `rank`, which must reply to `hello` by the token `answer`.
   void connect(int rank, std::vector<SocketAddress> candidates, const Hello& hello, std::uint64_t answer, Turn turn);
@@ -57,11 +58,13 @@ class RankHandshakes {
   [[nodiscard]] std::string report_of(const Outgoing& outgoing) const;
   bool is_over(Outgoing& outgoing, std::vector<Outcome>& outcomes);
   [[nodiscard]] bool has_first_hello_under_way(int rank);
+  bool begins_tls(FrameStream& stream, const Frame& first) const;
   bool answer_hello(FrameStream& stream, const Admission& admit, std::vector<Outcome>& outcomes);
 
   Acceptor& acceptor_;
   std::uint64_t token_;
   Secret secret_;
+  TlsUse use_;
   double second_turn_seconds_;  // The first turn waits so long for the second turn.
   std::list<Outgoing> outgoing_;
   std::set<std::pair<int, std::uint32_t>> answered_;  // These are the ranks and indices of the connections made.

@@ -77,6 +77,10 @@ SocketAddress SocketAddress::of_ip(Bytes ip) noexcept {
   return address;
 }
 
+SocketAddress SocketAddress::loopback() noexcept {
+  return of_ip(bytes_in(htonl(INADDR_LOOPBACK)));
+}
+
 Bytes SocketAddress::ip() const noexcept {
   if (is_ipv6()) return std::as_bytes(std::span(reinterpret_cast<const sockaddr_in6&>(storage).sin6_addr.s6_addr));
   return bytes_in(reinterpret_cast<const sockaddr_in&>(storage).sin_addr.s_addr);
@@ -106,6 +110,16 @@ bool SocketAddress::is_local_only() const noexcept {
   return IN6_IS_ADDR_LOOPBACK(&address) || IN6_IS_ADDR_LINKLOCAL(&address);
 }
 
+bool SocketAddress::is_public() const noexcept {
+  if (length == 0 || is_local_only()) return false;
+  const SocketAddress plain = neutral();
+  const auto first = static_cast<unsigned>(plain.ip()[0]);
+  const auto second = static_cast<unsigned>(plain.ip()[1]);
+  if (plain.is_ipv6()) return first != 0xFC && first != 0xFD;
+  return first != 10 && (first != 172 || second / 16 != 1) && (first != 192 || second != 168) &&
+         (first != 169 || second != 254);
+}
+
 bool SocketAddress::has_ip_of(const SocketAddress& other) const noexcept {
   return std::ranges::equal(neutral().ip(), other.neutral().ip());
 }
@@ -130,22 +144,13 @@ Fd listen_on(std::uint16_t port) {
     if (errno != EADDRNOTAVAIL && errno != EAFNOSUPPORT) return {};
   }
   // IPv6 is switched off.
-  Fd socket = open_socket(AF_INET);
-  if (!socket.valid()) return socket;
-  const SocketAddress any = SocketAddress::of_ip(bytes_in(INADDR_ANY));
-  if (bind_and_listen(socket, any.with_port(port))) return socket;
-  return {};
+  return listen_at(SocketAddress::of_ip(bytes_in(INADDR_ANY)).with_port(port));
 }
 
-Fd listen_at(const std::string& host, std::uint16_t port) {
-  int not_in_numbers = 0;
-  for (const SocketAddress& address : look_up(host, port, AI_NUMERICHOST, not_in_numbers)) {
-    Fd socket = open_socket(address.storage.ss_family);
-    if (!socket.valid()) return socket;
-    if (bind_and_listen(socket, address)) return socket;
-    if (errno != EADDRNOTAVAIL) return {};
-  }
-  return listen_on(port);
+Fd listen_at(const SocketAddress& address) {
+  Fd socket = open_socket(address.storage.ss_family);
+  if (socket.valid() && bind_and_listen(socket, address)) return socket;
+  return {};
 }
 
 std::uint16_t local_port(const Fd& socket) {
@@ -206,6 +211,10 @@ SocketAddress peer_address(const Fd& socket) {
   return name_of(socket, getpeername);
 }
 
+bool has_public_end(const Fd& socket) {
+  return local_address(socket).is_public() || peer_address(socket).is_public();
+}
+
 std::string ends_text(const Fd& socket) {
   const std::string own = local_address(socket).neutral().text();
   const std::string other = peer_address(socket).neutral().text();
@@ -222,6 +231,11 @@ void wait_for(std::span<pollfd> descriptors, double seconds) {
 
 std::vector<SocketAddress> resolve(const std::string& host, std::uint16_t port, int& error) {
   return look_up(host, port, 0, error);
+}
+
+std::vector<SocketAddress> numeric_address(const std::string& host) {
+  int not_in_numbers = 0;
+  return look_up(host, 0, AI_NUMERICHOST, not_in_numbers);
 }
 
 std::string errno_text(int error) {

@@ -22,6 +22,8 @@ struct SocketAddress {
 
   /// `ip` has the 4 bytes of IPv4 or the 16 bytes of IPv6, in the network's order. The port is 0.
   static SocketAddress of_ip(Bytes ip) noexcept;
+  /// 127.0.0.1
+  static SocketAddress loopback() noexcept;
 
   [[nodiscard]] bool is_ipv6() const noexcept { return storage.ss_family == AF_INET6; }
   /// Returns the bytes that of_ip() takes. They lie within this object.
@@ -33,6 +35,8 @@ struct SocketAddress {
   [[nodiscard]] SocketAddress neutral() const noexcept;
   /// Whether the address is that of a loopback, or is a link-local address of IPv6. Other hosts cannot dial these.
   [[nodiscard]] bool is_local_only() const noexcept;
+  /// False for local addresses, and for those of private networks (RFC 1918 and 4193).
+  [[nodiscard]] bool is_public() const noexcept;
   /// Whether both addresses have the same neutral() form, apart from their ports.
   [[nodiscard]] bool has_ip_of(const SocketAddress& other) const noexcept;
   /// "10.0.0.3:4242" or "[fe80::1]:4242".
@@ -46,9 +50,8 @@ using PortRange = std::pair<std::uint16_t, std::uint16_t>;  ///< from, to; 0, 0:
 
 /// Listens on `port` (0: any free one) of all interfaces, IPv6 and IPv4.
 Fd listen_on(std::uint16_t port);
-/// Listens on the address `host` alone if it is a numeric one of this host, else on all interfaces: a name may stand
-/// for the loopback address here and for another address on other hosts.
-Fd listen_at(const std::string& host, std::uint16_t port);
+/// Listens on this address alone.
+Fd listen_at(const SocketAddress& address);
 std::uint16_t local_port(const Fd& socket);
 /// Accepts the next connection that waits. Invalid if none does.
 Fd accept_on(const Fd& listener);
@@ -66,6 +69,8 @@ void reset_at_close(const Fd& socket) noexcept;
 /// The addresses of this side and of the other side; of length 0 if there is none.
 SocketAddress local_address(const Fd& socket);
 SocketAddress peer_address(const Fd& socket);
+/// Whether either of these addresses is public. Behind NAT the other side may get another answer.
+bool has_public_end(const Fd& socket);
 /// The addresses and ports of both ends of a connection. Both ends get the same text, unless a proxy or NAT is between
 /// them.
 std::string ends_text(const Fd& socket);
@@ -76,6 +81,8 @@ void wait_for(std::span<pollfd> descriptors, double seconds);
 /// The addresses of a host, given by name or by number. May block in the name service. On failure the result is empty
 /// and `error` is getaddrinfo's code.
 std::vector<SocketAddress> resolve(const std::string& host, std::uint16_t port, int& error);
+/// The address if `host` is a numeric one, else nothing. Never blocks.
+std::vector<SocketAddress> numeric_address(const std::string& host);
 /// "Connection refused"
 std::string errno_text(int error);
 

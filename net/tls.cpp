@@ -4,14 +4,16 @@
 #include <array>
 #include <cstring>
 #include <new>
+#include <utility>
 
 #include "base/error.hpp"
+#include "net/openssl.hpp"
 
 namespace gossamer {
 namespace {
 
 constexpr std::string_view kKeyIdentity = "gossamer";
-constexpr std::size_t kPlainBytesOfRecord = 16384;
+constexpr std::size_t kPlainBytesOfRecord = SSL3_RT_MAX_PLAIN_LENGTH;
 
 /// The length of the record that begins with these bytes. A head that is not whole counts as a record, and so does a
 /// head that OpenSSL will refuse.
@@ -22,7 +24,7 @@ std::size_t bytes_of_record(Bytes first) noexcept {
   return kHeadBytes + (length <= kPlainBytesOfRecord + 256 ? length : 0);
 }
 
-unsigned give_key(OpenSsl::Connection* connection, unsigned char* key, unsigned room) {
+unsigned give_key(SSL* connection, unsigned char* key, unsigned room) {
   const auto& own = *static_cast<const Secret::Key*>(OpenSsl::get().SSL_get_ex_data(connection, 0));
   if (room < own.size()) return 0;
   std::memcpy(key, own.data(), own.size());
@@ -30,22 +32,22 @@ unsigned give_key(OpenSsl::Connection* connection, unsigned char* key, unsigned 
 }
 
 // NOLINTNEXTLINE(readability-function-size): OpenSSL prescribes the parameters
-unsigned give_client_key(OpenSsl::Connection* connection, const char* /*hint*/, char* identity, unsigned identity_room,
+unsigned give_client_key(SSL* connection, const char* /*hint*/, char* identity, unsigned identity_room,
                          unsigned char* key, unsigned key_room) {
   if (identity_room <= kKeyIdentity.size()) return 0;
   identity[kKeyIdentity.copy(identity, kKeyIdentity.size())] = '\0';
   return give_key(connection, key, key_room);
 }
 
-unsigned give_server_key(OpenSsl::Connection* connection, const char* identity, unsigned char* key, unsigned room) {
+unsigned give_server_key(SSL* connection, const char* identity, unsigned char* key, unsigned room) {
   return identity != nullptr && identity == kKeyIdentity ? give_key(connection, key, room) : 0;
 }
 
-OpenSsl::Context* make_tls_context(const OpenSsl& ssl) {
+SSL_CTX* make_tls_context(const OpenSsl& ssl) {
   ssl.ERR_clear_error();
-  OpenSsl::Context* const context = ssl.SSL_CTX_new(ssl.TLS_method());
+  SSL_CTX* const context = ssl.SSL_CTX_new(ssl.TLS_method());
   const bool is_made =
-      context != nullptr && ssl.SSL_CTX_ctrl(context, OpenSsl::kSetLowestVersion, OpenSsl::kVersion13, nullptr) == 1 &&
+      context != nullptr && ssl.SSL_CTX_ctrl(context, SSL_CTRL_SET_MIN_PROTO_VERSION, TLS1_3_VERSION, nullptr) == 1 &&
       // A pre-shared key without further facts goes with SHA-256.
       ssl.SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256") == 1 &&
       // A ticket would be a second way in, and would come on connections whose server is to say nothing more.
@@ -60,63 +62,126 @@ OpenSsl::Context* make_tls_context(const OpenSsl& ssl) {
 }
 
 /// The context is never freed: programs may end their communicators while static objects are being destroyed.
-OpenSsl::Context* tls_context(const OpenSsl& ssl) {
-  static OpenSsl::Context* const context = make_tls_context(ssl);
+SSL_CTX* tls_context(const OpenSsl& ssl) {
+  static SSL_CTX* const context = make_tls_context(ssl);
   return context;
 }
 
 }  // namespace
 
-Secret secret_from(std::string_view text) {
+Secret::Key key_from(std::string_view text) {
   constexpr std::string_view kPurpose = "gossamer tls 1";
   const OpenSsl& ssl = OpenSsl::get();
   Secret::Key key{};
   ssl.ERR_clear_error();
-  const void* const made = ssl.HMAC(ssl.EVP_sha256(), text.data(), static_cast<int>(text.size()), kPurpose.data(),
-                                    kPurpose.size(), key.data(), nullptr);
+  const void* const made = ssl.HMAC(ssl.EVP_sha256(), text.data(), static_cast<int>(text.size()),
+                                    reinterpret_cast<const unsigned char*>(kPurpose.data()), kPurpose.size(),
+                                    reinterpret_cast<unsigned char*>(key.data()), nullptr);
   if (made == nullptr) fail(Status::system, "OpenSSL cannot compute HMAC-SHA-256 (", ssl.take_failure().words, ")");
-  return Secret(key);
+  return key;
 }
 
+std::string cure_for_secret() {
+  return sentence("Hosts without a shared home need the same file: copy it by `scp -p ~/", kSecretInHome, " HOST:`. ",
+                  "Or give all processes, as in containers, the same secret_file= or GOSSAMER_SECRET");
+}
+
+/// OpenSSL's own BIO for memory would copy the input once more, and would erase the output after each use.
+struct Tls::Bio {
+  static Tls& owner_of(BIO* bio) noexcept { return *static_cast<Tls*>(OpenSsl::get().BIO_get_data(bio)); }
+
+  /// OpenSSL gets only whole records. Up to version 1.1.1k, which RHEL 8 has, an update of the own key destroys a
+  /// record of which OpenSSL has read a part.
+  static int read(BIO* bio, char* data, int room) noexcept {
+    Tls& tls = owner_of(bio);
+    const std::size_t bytes = std::min(static_cast<std::size_t>(room), tls.whole_ - tls.read_);
+    (bytes == 0 ? tls.ssl_.BIO_set_flags : tls.ssl_.BIO_clear_flags)(bio, BIO_FLAGS_READ | BIO_FLAGS_SHOULD_RETRY);
+    if (bytes == 0) return -1;
+    std::memcpy(data, &tls.input_[tls.read_], bytes);
+    tls.read_ += bytes;
+    return static_cast<int>(bytes);
+  }
+
+  static int write(BIO* bio, const char* data, int bytes) noexcept {
+    Tls& tls = owner_of(bio);
+    tls.ssl_.BIO_clear_flags(bio, BIO_FLAGS_READ | BIO_FLAGS_SHOULD_RETRY);
+    try {
+      const auto* const first = reinterpret_cast<const std::byte*>(data);
+      tls.output_.insert(tls.output_.end(), first, first + bytes);
+    } catch (const std::bad_alloc&) {
+      return -1;
+    }
+    return bytes;
+  }
+
+  static long control(BIO* /*bio*/, int command, long /*number*/, void* /*pointer*/) noexcept {
+    return command == BIO_CTRL_FLUSH ? 1 : 0;
+  }
+
+  /// Like the context, the method is never freed.
+  static BIO* make(Tls& tls) {
+    const OpenSsl& ssl = tls.ssl_;
+    static const BIO_METHOD* const method = [&] {
+      BIO_METHOD* const made = ssl.BIO_meth_new(BIO_TYPE_SOURCE_SINK, "gossamer");
+      if (made == nullptr) throw std::bad_alloc();
+      ssl.BIO_meth_set_read(made, read);
+      ssl.BIO_meth_set_write(made, write);
+      ssl.BIO_meth_set_ctrl(made, control);
+      return made;
+    }();
+    BIO* const bio = ssl.BIO_new(method);
+    if (bio == nullptr) throw std::bad_alloc();
+    ssl.BIO_set_data(bio, &tls);
+    ssl.BIO_set_init(bio, 1);
+    return bio;
+  }
+};
+
 Tls::Tls(const Secret& secret, TlsRole role, std::uint64_t records_for_each_key)
-    : key_(secret.key()),
+    : ssl_(OpenSsl::get()),
+      key_(secret.key()),
       connection_(ssl_.SSL_new(tls_context(ssl_)), ssl_.SSL_free),
       records_for_each_key_(records_for_each_key) {
-  if (connection_ == nullptr) throw std::bad_alloc();
-  input_ = ssl_.BIO_new(ssl_.BIO_s_mem());
-  output_ = ssl_.BIO_new(ssl_.BIO_s_mem());
-  ssl_.SSL_set_bio(connection_.get(), input_, output_);
-  if (input_ == nullptr || output_ == nullptr || ssl_.SSL_set_ex_data(connection_.get(), 0, &key_) != 1) {
-    throw std::bad_alloc();
-  }
+  if (connection_ == nullptr || ssl_.SSL_set_ex_data(connection_.get(), 0, &key_) != 1) throw std::bad_alloc();
+  BIO* const bio = Bio::make(*this);
+  ssl_.SSL_set_bio(connection_.get(), bio, bio);
   if (role == TlsRole::server) {
     ssl_.SSL_set_accept_state(connection_.get());
     return;
   }
-  ssl_.SSL_set_verify(connection_.get(), OpenSsl::kVerifyPeer,
-                      nullptr);  // No authority is trusted: no certificate passes.
+  ssl_.SSL_set_verify(connection_.get(), SSL_VERIFY_PEER, nullptr);  // No authority is trusted: no certificate passes.
   ssl_.SSL_set_connect_state(connection_.get());
 }
 
-/// OpenSSL gets only whole records. Up to version 1.1.1k, which RHEL 8 has, an update of the own key destroys a record
-/// of which OpenSSL has read a part.
+/// The input grows only as long as it gets full, since most connections carry little.
+MutableBytes Tls::room() {
+  constexpr std::size_t kFirstBytes = 2048;
+  const bool was_full = filled_ == input_.size();
+  if (read_ > 0) std::memmove(input_.data(), input_.data() + read_, filled_ - read_);
+  whole_ -= read_;
+  filled_ -= std::exchange(read_, 0);
+  if (was_full && (input_.size() < kTlsBatchBytes || filled_ == input_.size())) {
+    input_.resize(std::max(kFirstBytes, 2 * input_.size()));
+  }
+  return MutableBytes(input_).subspan(filled_);
+}
+
+void Tls::arrived(std::size_t bytes) noexcept {
+  filled_ += bytes;
+  for (;;) {
+    const Bytes rest = Bytes(input_).first(filled_).subspan(whole_);
+    if (rest.size() < bytes_of_record(rest)) return;
+    whole_ += bytes_of_record(rest);
+  }
+}
+
 void Tls::feed(Bytes records) {
-  const auto pass_on = [this](Bytes record) {
-    const auto bytes = static_cast<int>(record.size());
-    if (ssl_.BIO_write(input_, record.data(), bytes) != bytes) throw std::bad_alloc();
-  };
   while (!records.empty()) {
-    const std::size_t lacking = bytes_of_record(begun_.empty() ? records : begun_) - begun_.size();
-    const Bytes part = records.first(std::min(lacking, records.size()));
+    const MutableBytes free = room();
+    const Bytes part = records.first(std::min(records.size(), free.size()));
+    std::ranges::copy(part, free.begin());
+    arrived(part.size());
     records = records.subspan(part.size());
-    if (begun_.empty() && part.size() == lacking) {
-      pass_on(part);
-      continue;
-    }
-    begun_.insert(begun_.end(), part.begin(), part.end());
-    if (begun_.size() < bytes_of_record(begun_)) continue;
-    pass_on(begun_);
-    begun_.clear();
   }
 }
 
@@ -132,13 +197,12 @@ bool Tls::shake_hands() {
 /// The binder proves that a client has the key. For a wrong binder RFC 8446 prescribes the alert decrypt_error. Older
 /// versions of OpenSSL send illegal_parameter, which has other causes as well.
 void Tls::fail_handshake() {
-  constexpr unsigned char kDecryptError = 51;
-  constexpr std::array<unsigned char, 7> kAlert = {21, 3, 3, 0, 2, 2, kDecryptError};
+  constexpr std::array<unsigned char, 7> kAlert = {SSL3_RT_ALERT, 3, 3, 0, 2, SSL3_AL_FATAL, SSL_AD_DECRYPT_ERROR};
   const OpenSsl::Failure failure = ssl_.take_failure();
-  if (failure.reason == OpenSsl::Failure::kWrongBinder) {
-    clear_output();
-    ssl_.BIO_write(output_, kAlert.data(), kAlert.size());
-  } else if (failure.reason != OpenSsl::Failure::kAlerts + kDecryptError) {
+  if (failure.reason == SSL_R_BINDER_DOES_NOT_VERIFY) {
+    const Bytes alert = std::as_bytes(std::span(kAlert));
+    output_.assign(alert.begin(), alert.end());
+  } else if (failure.reason != SSL_AD_REASON_OFFSET + SSL_AD_DECRYPT_ERROR) {
     fail(Status::corrupt, failure.words);
   }
   throw WrongSecretError(Status::corrupt, failure.words);
@@ -154,7 +218,7 @@ void Tls::encrypt(Bytes plain) {
 void Tls::encrypt_record(Bytes plain) {
   bool has_key = true;
   if (records_ >= records_for_each_key_) {
-    has_key = ssl_.SSL_key_update(connection_.get(), OpenSsl::kUpdateOwnKey) == 1;
+    has_key = ssl_.SSL_key_update(connection_.get(), SSL_KEY_UPDATE_NOT_REQUESTED) == 1;
     records_ = 0;
   }
   ++records_;
@@ -172,7 +236,7 @@ std::size_t Tls::decrypt(MutableBytes plain) {
     if (lacks_input(result)) break;
     const OpenSsl::Failure failure = ssl_.take_failure();
     fail(Status::corrupt,
-         failure.reason >= OpenSsl::Failure::kAlerts
+         failure.reason >= SSL_AD_REASON_OFFSET
              ? "the other side has refused bytes of this connection ("
              : "bytes arrived that the other side has not encrypted in this connection (",
          failure.words, ")");
@@ -181,17 +245,7 @@ std::size_t Tls::decrypt(MutableBytes plain) {
 }
 
 bool Tls::lacks_input(int result) const {
-  return ssl_.SSL_get_error(connection_.get(), result) == OpenSsl::kWantsInput;
-}
-
-Bytes Tls::output() const noexcept {
-  const std::byte* data = nullptr;
-  const long bytes = ssl_.BIO_ctrl(output_, OpenSsl::kShowBuffer, 0, static_cast<void*>(&data));
-  return {data, static_cast<std::size_t>(bytes)};
-}
-
-void Tls::clear_output() noexcept {
-  ssl_.BIO_ctrl(output_, OpenSsl::kResetBuffer, 0, nullptr);
+  return ssl_.SSL_get_error(connection_.get(), result) == SSL_ERROR_WANT_READ;
 }
 
 }  // namespace gossamer

@@ -72,6 +72,7 @@ provide_dependencies() {
   compiles boost/version.hpp 'BOOST_VERSION >= 107400' || headers+=(libboost-headers)
   has_package eigen3 3.3 || headers+=(eigen=3.4)
   compiles CLI/Version.hpp 'CLI11_VERSION_MAJOR * 100 + CLI11_VERSION_MINOR >= 201' || headers+=(cli11)
+  has_package libssl 1.1.1 || headers+=(openssl)
   # Of UCX only the headers are used. The library opens the UCX that it finds when it runs, from this version on.
   has_package ucx 1.13 || ! conda_tool >/dev/null 2>&1 || headers+=(ucx=1.13)
   [ ${#headers[@]} -gt 0 ] || return 0

@@ -8,6 +8,7 @@ set -euo pipefail
 library=(
   g++ cmake ninja-build pkg-config ccache                      # build
   libucx-dev libhwloc-dev libhwy-dev libpugixml-dev            # transport, placement, SIMD, graphs in XML
+  libssl-dev                                                   # TLS
   libboost-dev libeigen3-dev libcli11-dev                      # header libraries
 )
 mpi=(openmpi-bin libopenmpi-dev gfortran)                      # mpicc, mpifort, mpirun; the adapter to MPI programs

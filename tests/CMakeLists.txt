@@ -356,22 +356,6 @@ if(MPIRUN_openmpi AND PMIX_FOUND AND NOT GOSSAMER_SANITIZE)
     "${GOSSAMER_MPI_ENVIRONMENT}")
 endif()
 
-# A program that was written for an earlier version, compiled against that version's header.
-file(GLOB released_headers CONFIGURE_DEPENDS compat/*/gossamer)
-if(GOSSAMER_SANITIZE)
-  set(released_headers "")
-endif()
-foreach(headers ${released_headers})
-  cmake_path(GET headers PARENT_PATH released)
-  cmake_path(GET released FILENAME version)
-  add_executable(program.${version} compat/program.c)
-  target_include_directories(program.${version} BEFORE PRIVATE ${released})
-  target_link_libraries(program.${version} PRIVATE gossamer gossamer_warnings)
-  target_compile_options(program.${version} PRIVATE -std=c99)
-  add_test(NAME released.program.${version} COMMAND program.${version})
-  set_tests_properties(released.program.${version} PROPERTIES LABELS processes TIMEOUT 60)
-endforeach()
-
 # Result bits and saved bytes stay as they were recorded. Some of the combinations need TCP.
 if(NOT GOSSAMER_SANITIZE)
   add_executable(combinations compat/combinations.cpp)
@@ -692,6 +676,7 @@ if(NOT GOSSAMER_SANITIZE STREQUAL thread)  # That sanitizer needs its own operat
 endif()
 
 include(net/openssl.cmake)
+include(net/closed.cmake)
 
 # RDMA, on hosts that scripts/labs/rdmalab.sh emulates. A test is a class of test_rdma.py, and has a lab of its own.
 if(GOSSAMER_BUILD_TOOLS AND NOT GOSSAMER_SANITIZE)

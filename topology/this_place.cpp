@@ -2,6 +2,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <fstream>
 #include <sstream>
@@ -71,6 +72,11 @@ int last_level_cache() {
 
 Place this_place() {
   return {host_identity(), NumaNodes::find().own(), last_level_cache()};
+}
+
+bool are_on_one_host(std::span<const Place> places) noexcept {
+  return !places.empty() &&
+         std::ranges::all_of(places, [&](const Place& place) { return place.host == places.front().host; });
 }
 
 }  // namespace gossamer

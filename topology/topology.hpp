@@ -239,5 +239,6 @@ const TopologyEntry& find_topology(std::string_view name);
 /// the thread runs, so bind ranks before calling; 0 when unknown.
 /// Takes some milliseconds (3 on two cores, more on larger machines), any thread, never throws for lack of information.
 Place this_place();
+[[nodiscard]] bool are_on_one_host(std::span<const Place> places) noexcept;
 
 }  // namespace gossamer

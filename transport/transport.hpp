@@ -1,6 +1,7 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -174,8 +175,11 @@ struct EndpointContext {
   double timeout_seconds = 30;                    ///< for which a peer may be out of reach
   double call_timeout_seconds = timeout_seconds;  ///< for which a peer that lives may stall
   RdmaPlan rdma = {};
-  Secret secret = {};  ///< If set, tcp encrypts its connections. No other transport can.
-                       /// Unless this is null, tcp borrows its connections here, and opens no port.
+  Secret secret = {};  ///< By this tcp encrypts its connections. No other transport can.
+  TlsUse tls = TlsUse::always;
+  /// Unless this is null, tcp adds the time that it spends on encrypting and decrypting.
+  std::shared_ptr<std::atomic<double>> tls_seconds = nullptr;
+  /// Unless this is null, tcp borrows its connections here, and opens no port.
   std::shared_ptr<tcp::StreamPool> streams = nullptr;
 };
 

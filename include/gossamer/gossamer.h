@@ -106,13 +106,16 @@ typedef struct goss_pool goss_pool;       /* samples that move between the ranks
  * With MASTER_ADDR, rank 0 listens until all ranks have called. Its port is GOSSAMER_PORT if that is set, and otherwise
  * MASTER_PORT. torchrun itself listens on MASTER_PORT, so under torchrun rank 0 derives another port from that number.
  *
- * Rank 0 turns away processes of other jobs (docs/security.md). torchrun, Slurm and mpirun identify a job. Without
- * them, set GOSSAMER_JOB to a different word for each job, or two jobs of one user on one port cannot be told apart. A
- * process that is turned away returns at once, or after `timeout` if the port is derived. The other processes wait for
- * the missing rank until `timeout`, and their error names the processes that were turned away.
+ * Ranks that meet at MASTER_ADDR need the same secret: the file ~/.gossamer_secret, which the first of them makes, or
+ * GOSSAMER_SECRET (docs/security.md). Rank 0 turns away processes with another secret, and those of other jobs.
+ * torchrun, Slurm and mpirun identify a job. Without them, set GOSSAMER_JOB to a different word for each job, or two
+ * jobs of one user on one port cannot be told apart. A process that is turned away returns at once; one of another job
+ * returns after `timeout` if the port is derived. The other processes wait for the missing rank until `timeout`, and
+ * their error tells of the processes that were turned away.
  *
  * Errors: those of goss_comm_create, and ARGUMENT (a variable is missing or not a number, or two processes have the
- * same rank), MISMATCH (the port belongs to another job, or WORLD_SIZE differs), SYSTEM (the port is taken). */
+ * same rank), MISMATCH (another secret, the port belongs to another job, or WORLD_SIZE differs), SYSTEM (the port is
+ * taken, or the secret's file cannot be made). */
 GOSS_API goss_status goss_comm_create_env(const char* config, goss_comm** comm);
 
 /* Copies `bytes` bytes of any type from rank `root` to all ranks, without a tensor. All ranks must call
@@ -746,7 +749,8 @@ GOSS_API goss_status goss_comm_describe(const goss_comm* comm, char* text, size_
 
 /* Writes the value that a key of the configuration has in this communicator into `value`, with a final NUL. The value
  * comes from the environment, from the configuration, or from the key's default. Quotes around the value are removed,
- * and the keys that take only integers have plain digits. `auto` stays `auto`. Local.
+ * and the keys that take only integers have plain digits. `auto` stays `auto`. secret_file names the secret in the
+ * user's home, if the communicator uses that. Local.
  *
  * Errors: ARGUMENT (there is no such key, or the value needs more than `capacity` bytes; the message says how many). */
 GOSS_API goss_status goss_comm_config_value(const goss_comm* comm, const char* key, char* value, size_t capacity);
@@ -963,7 +967,7 @@ GOSS_API const char* goss_transport_name(int index);
 
 /* How ranks find each other: by an all-gather that the caller provides. On every rank, `allgather` must put the `bytes`
  * bytes of rank r at all + r * bytes, and return 0 on success. Only goss_comm_create calls `allgather`, a few times and
- * on the calling thread. */
+ * on the calling thread. The bytes include the job's secret, so no other user may be able to read them. */
 typedef struct goss_bootstrap {
   int rank, size;
   int (*allgather)(void* context, const void* mine, void* all, size_t bytes);

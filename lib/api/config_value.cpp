@@ -5,6 +5,7 @@
 #include "base/did_you_mean.hpp"
 #include "base/quantity.hpp"
 #include "lib/api/guard.hpp"
+#include "lib/bootstrap/secret_file.hpp"
 #include "lib/config/slips.hpp"
 
 using namespace gossamer;
@@ -44,6 +45,7 @@ std::string value_in_force(const Config& config, const Key& key) {
   if (key.name == "timeout" && config.call_timeout_seconds != config.timeout_seconds) {
     return general(config.call_timeout_seconds, 15);
   }
+  if (key.name == "secret_file" && config.secret.origin() == Secret::Origin::home) return path_of_home_secret();
   if (key.name == "progress") return config.progress_thread ? "thread" : "polling";  // MPI may forbid the thread.
   const auto setting = config.changed.find(key.name);
   return setting == config.changed.end() ? std::string(key.fallback) : as_plain_number(key.name, setting->second.value);

@@ -6,7 +6,6 @@
 #include "base/descriptors.hpp"
 #include "lib/api/guard.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
-#include "lib/bootstrap/secret_file.hpp"
 #include "lib/collectives/record_merge.hpp"
 #include "lib/communicator/report/final_report.hpp"
 #include "lib/communicator/steps/steps.hpp"
@@ -35,7 +34,7 @@ EnvBootstrapOptions bootstrap_options(std::string_view config) {
   options.job = Config::value_of("job", config);
   options.port = Config::value_of("port", config);
   options.way = Config::value_of("bootstrap", config);
-  options.secret = read_secret(Config::value_of("secret_file", config));
+  options.secret_file = Config::value_of("secret_file", config);
   const WaitLines lines = wait_lines(config);
   options.timeout_seconds = lines.timeout_seconds;
   options.log = lines.log;

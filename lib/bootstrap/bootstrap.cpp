@@ -8,6 +8,7 @@
 #include "lib/bootstrap/launcher_store.hpp"
 #include "lib/bootstrap/reminder.hpp"
 #include "lib/bootstrap/rendezvous.hpp"
+#include "lib/bootstrap/secret_file.hpp"
 #include "lib/bootstrap/speakers.hpp"
 
 namespace gossamer {
@@ -93,6 +94,11 @@ bool need_no_address(const Launcher& launcher, int size) {
          !variable_value(launcher.job.front()).empty();
 }
 
+/// Whether a single agent of torchrun has started all ranks. It tells them its host's name all the same.
+bool has_one_torchrun(int size) {
+  return !variable_value("TORCHELASTIC_RUN_ID").empty() && variable_value("LOCAL_WORLD_SIZE") == std::to_string(size);
+}
+
 /// Lets rank 0 choose its port where nobody has named one. `seed` differs between the jobs of a host, which so have
 /// other ports. Linux gives ports of this range to all programs: nobody counts on one of them, but any may be taken.
 void derive_ports(Rendezvous& rendezvous, std::string_view seed) {
@@ -112,7 +118,8 @@ Rendezvous rendezvous_of(const Launcher& launcher, int size, const EnvBootstrapO
   const JobIdentity job = JobIdentity::of_environment(options.job, options.port);
   rendezvous.job = job.name;
   const bool is_here = need_no_address(launcher, size);
-  rendezvous.address = is_here ? "127.0.0.1" : required_value("MASTER_ADDR", "rank 0's host", size);
+  rendezvous.address =
+      is_here || has_one_torchrun(size) ? "127.0.0.1" : required_value("MASTER_ADDR", "rank 0's host", size);
   if (!options.port.empty()) {
     rendezvous.ports = {port_in("port", options.port)};
   } else if (is_here) {
@@ -165,7 +172,7 @@ std::unique_ptr<Bootstrap> env_bootstrap(const EnvBootstrapOptions& options) {
   rendezvous.rank = rank;
   rendezvous.size = size;
   rendezvous.timeout_seconds = options.timeout_seconds;
-  rendezvous.secret = options.secret;
+  rendezvous.secret = stored_secret(options.secret_file);
   rendezvous.is_called_off = options.is_called_off;
   return rank == 0 ? root_rendezvous(rendezvous, log) : member_rendezvous(rendezvous, log);
 }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <functional>
 #include <memory>
@@ -35,6 +36,8 @@ class Bootstrap {
   [[nodiscard]] virtual std::string device() const { return {}; }
   /// The address at which other ranks have seen this rank through NAT. Its length is 0 if there is no such address.
   [[nodiscard]] virtual SocketAddress outer_address() const { return {}; }
+  /// The secret that the ranks have proved to each other. None if they have met by other means than a rendezvous.
+  [[nodiscard]] virtual Secret secret() const { return {}; }
   /// Whether the ranks are the members of a view. They are in touch already, and tell each other when one fails.
   [[nodiscard]] virtual bool is_of_view() const noexcept { return false; }
   /// The members of a view wait so many timeouts for each other in the next allgather(). Other ranks cannot wait
@@ -47,6 +50,8 @@ class Bootstrap {
   std::shared_ptr<Carrier> carrier;
   /// Unless this is null, all connections by Gossamer's own TCP go by this listener. Null on all ranks or on none.
   std::shared_ptr<group::NodeListener> listener;
+  /// Those connections add the time that they spend on encryption, unless this is null.
+  std::shared_ptr<std::atomic<double>> tls_seconds;
 };
 
 /// The keys of a configuration that shape the lines about a long wait. By default there are no lines.
@@ -65,10 +70,10 @@ std::unique_ptr<Bootstrap> callback_bootstrap(const goss_bootstrap& callback, Wa
 struct EnvBootstrapOptions {
   double timeout_seconds = 30;
   LogLevel log = LogLevel::warn;
-  std::string job;   ///< name of the job; empty: as the launcher calls it
-  std::string port;  ///< on which rank 0 listens; empty: MASTER_PORT
-  std::string way;   ///< the key `bootstrap`: "pmix", "pmi", "tcp"; others: what the environment has
-  Secret secret;     ///< of the TLS connections where ranks meet over TCP
+  std::string job;          ///< name of the job; empty: as the launcher calls it
+  std::string port;         ///< on which rank 0 listens; empty: MASTER_PORT
+  std::string way;          ///< the key `bootstrap`: "pmix", "pmi", "tcp"; others: what the environment has
+  std::string secret_file;  ///< see stored_secret(), which only ranks that meet over TCP need
   /// Asked several times a second while ranks are missing at a rendezvous over TCP. True ends the wait as `timeout`
   /// does. May be empty.
   std::function<bool()> is_called_off;
@@ -87,11 +92,12 @@ std::string name_in_launcher_store(const EnvBootstrapOptions& options);
 ///
 /// Blocking and collective. Ranks may start in any order, and the name in MASTER_ADDR may become known only while they
 /// wait. The wait for them, and every later allgather(), ends after `timeout_seconds` without an answer. Rank 0 turns
-/// away ranks of other jobs, ranks with another WORLD_SIZE and those whose number is taken: only they throw, at once
-/// (with derived ports, at the end). When a rank fails after all have arrived, the others hear why, so that all
-/// throw the same. Throws `argument` (a variable that is missing or no number; a rank given twice), `mismatch` (the
-/// port of another job; another WORLD_SIZE), `system` (the port is taken; the name does not resolve; `ulimit -n` is too
-/// low), `timeout` (names the ranks that did not come, and those turned away), `peer` (a rank died).
+/// away ranks with another secret, of other jobs, with another WORLD_SIZE, and those whose number is taken: only they
+/// throw, at once (with derived ports all but the first kind throw at the end).
+/// When a rank fails after all have arrived, the others hear why, so that all throw the same.
+/// Throws `argument` (a variable that is missing or no number; a rank given twice), `mismatch` (another
+/// secret; the port of another job; another WORLD_SIZE), `system` (the port is taken; the name does not resolve;
+/// `ulimit -n` is too low), `timeout` (names the ranks that did not come, and those turned away), `peer` (a rank died).
 std::unique_ptr<Bootstrap> env_bootstrap(const EnvBootstrapOptions& options);
 
 }  // namespace gossamer

@@ -36,8 +36,9 @@ Acceptor listen_as_root(const Rendezvous& rendezvous) {
                                 .frame_bytes = wire::kLargestHello,
                                 .yields_descriptors = true,
                                 .patience = std::chrono::seconds(rendezvous.is_star() ? 0 : 1)};
+  const Binding binding = Binding::to_host(rendezvous.address);
   for (const std::uint16_t port : rendezvous.ports) {
-    Fd listener = listen_at(rendezvous.address, port);
+    Port listener = Port::open(port, binding);
     if (listener.valid()) return {std::move(listener), limits};
     const int error = errno;
     if (error == EADDRINUSE) continue;
@@ -52,13 +53,6 @@ std::string words_of(const wire::Hello& hello) {
   return printable({hello.job_words.begin(), end});
 }
 
-/// Says whether the other side of a connection runs on this host.
-bool is_from_this_host(const Fd& socket) {
-  const std::string ends = ends_text(socket);
-  const std::string one = wire::host_in(ends.substr(0, ends.find(' ')));
-  return one.starts_with("127.") || one == wire::host_in(ends.substr(ends.find(' ') + 1));
-}
-
 }  // namespace
 
 RendezvousAcceptor::RendezvousAcceptor(const Rendezvous& rendezvous, const Log& log, RendezvousSeats& seats,
@@ -68,7 +62,9 @@ RendezvousAcceptor::RendezvousAcceptor(const Rendezvous& rendezvous, const Log& 
 void RendezvousAcceptor::serve(double seconds) {
   std::vector<pollfd> ready;
   acceptor_.add_to(ready);
-  if (invited_.size() >= kMostAtOnce) ready.front().events = 0;
+  if (invited_.size() >= kMostAtOnce) {
+    for (pollfd& each : std::span(ready).first(acceptor_.listener().sockets().size())) each.events = 0;
+  }
   children_.add_to(ready);
   for (Child& each : invited_) ready.push_back(wire::flushed(each.stream));
   wait_for(ready, seconds);
@@ -123,9 +119,10 @@ wire::Hello RendezvousAcceptor::checked_hello(const Connection& connection, cons
   const auto hello = ByteReader(frame.payload).get<wire::Hello>();
   const std::string name = sentence("rank ", hello.rank, " (", connection.address.text(), ")");
   if (hello.job != rendezvous_.job.id) {
-    fail(Status::mismatch, "port ", port(), " on ", host_name(), " belongs to ", rendezvous_.job.words, "; ", name,
-         " is of ", words_of(hello),
-         ": give each job its own MASTER_PORT, or if they are one, all ranks the same GOSSAMER_JOB");
+    // Only a caller that has proved the secret learns the job's name.
+    const std::string job = connection.stream.is_encrypted() ? rendezvous_.job.words : "another job";
+    fail(Status::mismatch, "port ", port(), " on ", host_name(), " belongs to ", job, "; ", name, " is of ",
+         words_of(hello), ": give each job its own MASTER_PORT, or if they are one, all ranks the same GOSSAMER_JOB");
   }
   if (hello.size != rendezvous_.size) {
     fail(Status::mismatch, name, " was started with WORLD_SIZE=", hello.size,
@@ -147,7 +144,7 @@ void RendezvousAcceptor::admit(Connection& connection, const wire::Hello& hello)
     seats_.vacate(*seat);  // The member has lost its parent, and the news is still on its way.
   }
   if (outer_address_.length == 0) outer_address_ = wire::outer_address(connection.stream.socket(), hello.root);
-  const bool is_beside_root = is_from_this_host(connection.stream.socket());
+  const bool is_beside_root = wire::is_within_host(connection.stream.socket());
   if (!is_beside_root && hello.rank < device_rank_) {
     if (std::string device = local_device(connection.stream.fd()); !device.empty()) {
       device_ = std::move(device);
@@ -174,7 +171,9 @@ void RendezvousAcceptor::invite(Child child) {
 
 void RendezvousAcceptor::turn_away(Connection& connection, const Error& error) {
   wire::send_failure(connection.stream, error);
-  if (error.status() == Status::corrupt) {
+  if (dynamic_cast<const WrongSecretError*>(&error) != nullptr) {
+    if (++refused_ <= kMostReported) log_.warn("turned away: ", error.what());
+  } else if (error.status() == Status::corrupt) {
     if (++strangers_ > kMostWarnings) return;
     log_.warn("turned away ", connection.address.text(), ", which is no Gossamer rank, from port ", port(), ": ",
               error.what());
@@ -225,7 +224,14 @@ void RendezvousAcceptor::report(const std::string& incident) {
 }
 
 std::string RendezvousAcceptor::incidents() const {
-  return incidents_ > kMostReported ? sentence(reported_, "; and ", incidents_ - kMostReported, " more") : reported_;
+  const std::string more = incidents_ > kMostReported ? sentence("; and ", incidents_ - kMostReported, " more") : "";
+  return reported_ + more + refusals();
+}
+
+std::string RendezvousAcceptor::refusals() const {
+  if (refused_ == 0) return "";
+  return sentence("; ", refused_, refused_ == 1 ? " caller has" : " callers have", " been refused for another secret. ",
+                  cure_for_secret());
 }
 
 void RendezvousAcceptor::close() {

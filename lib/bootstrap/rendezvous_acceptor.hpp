@@ -25,6 +25,8 @@ class RendezvousAcceptor {
   void serve(double seconds);
   /// Says which ranks were turned away and why, and which have left again, as the end of a message.
   [[nodiscard]] std::string incidents() const;
+  /// Counts the callers that have lacked the secret, as the end of a message.
+  [[nodiscard]] std::string refusals() const;
   /// Returns the network device towards the lowest rank on another host; see Bootstrap::device().
   [[nodiscard]] const std::string& device() const noexcept { return device_; }
   /// See Bootstrap::outer_address().
@@ -58,6 +60,7 @@ class RendezvousAcceptor {
   std::string reported_;                // It lists the first incidents.
   std::size_t incidents_ = 0;
   std::size_t strangers_ = 0;  // So many connections that were turned away were no Gossamer ranks.
+  std::size_t refused_ = 0;    // So many callers have had another secret, or none.
   Acceptor acceptor_;
 };
 

@@ -48,6 +48,7 @@ class MemberArrival {
   bool answered_ = false;            // by the root, on the last connection
   bool met_ = false;                 // the same, on any connection
   std::optional<Error> refusal_;     // by the root of another job, where this one's may listen on another port
+  std::string other_secret_;         // the refusal by a root with another secret
   std::string unknown_;              // what the name service says as long as it does not know the address
   std::string stranger_;             // where somebody listens who has not answered as a root does
   std::string last_ = "no address";  // error
@@ -58,10 +59,11 @@ class MemberArrival {
 RendezvousParent MemberArrival::join() {
   constexpr double kLongestPauseSeconds = 0.5;  // thousands of ranks may ask one name service
   Deadline deadline = Deadline::in(rendezvous_.timeout_seconds);
-  for (double pause = 0.05; !deadline.expired(); pause = std::min(2 * pause, kLongestPauseSeconds)) {
+  for (double pause = 0.005; !deadline.expired(); pause = std::min(2 * pause, kLongestPauseSeconds)) {
     for (const std::uint16_t port : rendezvous_.ports) {
       if (joined_at(port, deadline)) return std::move(*parent_);
     }
+    if (!other_secret_.empty() && !met_) fail(Status::mismatch, root_text(), " has refused this rank: ", other_secret_);
     mind_absent_root(last_);
     rendezvous_.expect_wanted();
     std::this_thread::sleep_for(Seconds(std::clamp(deadline.remaining_seconds(), 0.0, pause)));
@@ -80,6 +82,8 @@ bool MemberArrival::joined_at(std::uint16_t port, Deadline& deadline) {
   try {
     if (introduced(deadline) && welcomed(deadline)) return true;
     last_ = (parent_->rank == 0 ? address : parent_->name) + " closed the connection";
+  } catch (const WrongSecretError& error) {
+    last_ = other_secret_ = error.what();  // This job's root may still be on another port.
   } catch (const Error& error) {
     const bool is_refusal = error.status() != Status::corrupt && error.status() != Status::timeout;
     if (answered_ || (is_refusal && rendezvous_.ports.size() == 1)) throw;
@@ -145,7 +149,8 @@ bool MemberArrival::introduced(Deadline& deadline) {
       is_certain ? deadline : Deadline::in(std::min(wire::kConnectingSeconds, deadline.remaining_seconds()));
   if (!is_certain && !receive(wire::ready, 0, patience)) return false;
   parent_->stream.encrypt(rendezvous_.secret, TlsRole::client);
-  const std::uint16_t port = rendezvous_.is_star() ? 0 : branch_.emplace(rendezvous_, token_).port();
+  const std::uint16_t port =
+      rendezvous_.is_star() ? 0 : branch_.emplace(rendezvous_, token_, parent_->stream.socket()).port();
   wire::Hello hello{wire::kVersion, rendezvous_.rank, rendezvous_.job.id, rendezvous_.size, port, token_, {}};
   rendezvous_.job.words.copy(hello.job_words.data(), hello.job_words.size() - 1);
   hello.root = wire::peer_ip(parent_->stream.socket());

@@ -13,9 +13,12 @@ namespace {
 
 namespace wire = rendezvous_wire;
 
-Acceptor listen_for_children(const Rendezvous& rendezvous) {
+/// Children call a parent where the root sees it, but a parent on the root's host where they have called the root.
+Acceptor listen_for_children(const Rendezvous& rendezvous, const Fd& root) {
   constexpr std::size_t kMostStrangers = 64;
-  Fd listener = listen_at(rendezvous.address, 0);
+  const Binding binding =
+      wire::is_within_host(root) ? Binding::to_host(rendezvous.address) : Binding{{local_address(root)}};
+  Port listener = Port::open(0, binding);
   if (!listener.valid()) {
     fail(Status::system, "rank ", rendezvous.rank, " cannot listen on ", host_name(), ": ", errno_text(errno));
   }
@@ -42,8 +45,8 @@ void await_parent(FrameStream& stream, wire::Kind kind, const Deadline& deadline
 
 }  // namespace
 
-RendezvousBranch::RendezvousBranch(const Rendezvous& rendezvous, std::uint64_t token)
-    : secret_(rendezvous.secret), token_(token), acceptor_(listen_for_children(rendezvous)) {}
+RendezvousBranch::RendezvousBranch(const Rendezvous& rendezvous, std::uint64_t token, const Fd& root)
+    : secret_(rendezvous.secret), token_(token), acceptor_(listen_for_children(rendezvous, root)) {}
 
 void RendezvousBranch::serve(RendezvousChildren& children) {
   const auto handshake = [&](Acceptor::Connection& connection) { return settled(connection, children); };

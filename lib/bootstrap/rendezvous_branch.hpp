@@ -12,8 +12,9 @@ namespace gossamer {
 /// the root tells, and both must know the secret. Anybody else is turned away without a word. No function blocks.
 class RendezvousBranch {
  public:
-  /// Listens on a free port. Throws `system`. `rendezvous` must outlive this object.
-  RendezvousBranch(const Rendezvous& rendezvous, std::uint64_t token);
+  /// Listens on a free port. `root` is the member's connection to the root. Throws `system`. `rendezvous` must outlive
+  /// this object.
+  RendezvousBranch(const Rendezvous& rendezvous, std::uint64_t token, const Fd& root);
   [[nodiscard]] std::uint16_t port() const { return acceptor_.port(); }
 
   /// Continues the handshakes, and adds the members that have ended theirs to `children`.

@@ -23,6 +23,7 @@ class MemberBootstrap final : public Bootstrap {
   std::vector<std::byte> allgather(Bytes mine) override;
   [[nodiscard]] std::string device() const override { return parent_.device; }
   [[nodiscard]] SocketAddress outer_address() const override { return parent_.outer_address; }
+  [[nodiscard]] Secret secret() const override { return rendezvous_.secret; }
 
  private:
   std::vector<std::byte> relay(Bytes mine);

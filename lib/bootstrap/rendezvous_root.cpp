@@ -19,6 +19,7 @@ class RootBootstrap final : public Bootstrap {
   std::vector<std::byte> allgather(Bytes mine) override;
   [[nodiscard]] std::string device() const override { return device_; }
   [[nodiscard]] SocketAddress outer_address() const override { return outer_address_; }
+  [[nodiscard]] Secret secret() const override { return rendezvous_.secret; }
 
  private:
   /// The blobs of one exchange, as far as they have come.
@@ -53,7 +54,7 @@ RootBootstrap::RootBootstrap(Rendezvous rendezvous, const Log& log) : rendezvous
   while (!seats_.have_all_arrived()) {
     wait.mind([&] {
       return sentence(some_of(seats_.missing(), rendezvous_.size), " to arrive at ", rendezvous_.place(),
-                      ". Start each rank with this MASTER_ADDR and port");
+                      ". Start each rank with this MASTER_ADDR and port", acceptor.refusals());
     });
     rendezvous_.expect_wanted();  // The members then go back to the port, and find out for themselves.
     try {

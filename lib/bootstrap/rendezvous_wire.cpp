@@ -29,6 +29,11 @@ std::string host_in(std::string_view address) {
   return std::string(host);
 }
 
+bool is_within_host(const Fd& socket) {
+  const SocketAddress other = peer_address(socket).neutral();
+  return (!other.is_ipv6() && other.is_local_only()) || other.has_ip_of(local_address(socket));
+}
+
 Ip peer_ip(const Fd& socket) {
   const SocketAddress address = peer_address(socket);
   Ip ip{};

@@ -122,6 +122,8 @@ Error error_in(Bytes payload);
 
 /// The numeric host in a SocketAddress::text(). An address of IPv4 gets its own form, which hosts without IPv6 need.
 std::string host_in(std::string_view address);
+/// Says whether the other side of a connection runs on this host.
+bool is_within_host(const Fd& socket);
 /// Returns the address at which this side of a connection sees the other side.
 Ip peer_ip(const Fd& socket);
 /// `seen` is the other side's peer_ip(). Returns what Bootstrap::outer_address() says.

@@ -85,6 +85,7 @@ Reading Communicator::reading() const {
   reading.blocked = noted.blocked.seconds(now) + noted.time.alone();
   reading.in_calls = noted.time.seconds();
   reading.unseen_waits = static_cast<double>(noted.unseen_waits);
+  reading.tls = team_->tls_seconds->load(std::memory_order_relaxed);
   return reading;
 }
 

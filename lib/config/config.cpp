@@ -38,10 +38,11 @@ constexpr std::array kKeys = {
         "Fault tolerance. fail: a rank's death ends the communicator. continue: gossip goes on among the survivors. "
         "shrink: steps go on among the survivors, and processes may join."},
     Key{"secret_file", "",
-        "A file of mode 0600 with the job's secret. If empty, the secret is the text in GOSSAMER_SECRET."},
+        "A file of mode 0600 with the job's secret. If empty, the text in GOSSAMER_SECRET, or else an automatic "
+        "secret. none: anybody may take part in the job."},
     Key{"interface", "",
-        "The network device or RDMA port, such as eth0, ib0 or mlx5_0:1. If empty, the RDMA ports that work, or else "
-        "the device over which the ranks have met."},
+        "The network device or RDMA port, such as eth0, ib0 or mlx5_0:1. A rank listens only at a named IP device. If "
+        "empty, the RDMA ports that work, or else the device over which the ranks have met."},
     Key{"report", "off",
         "Where rank 0 writes the report when the communicator is destroyed: stderr, stdout, a file, or off. A file "
         "whose name ends in .json gets JSON. json: JSON on stderr."},
@@ -121,8 +122,8 @@ constexpr std::array kKeys = {
         "How many members can go on under on_failure=shrink. majority: more than half. half: also exactly half, if "
         "closed connections prove the other members dead."},
     Key{"encrypt", "auto",
-        "Whether data go by TLS. auto: if there is a secret and the data go by TCP. on: always, which rules out RDMA, "
-        "UCX and MPI between hosts. off: never."},
+        "Whether data go by TLS. auto: those that go by TCP, except between private addresses under a secret that rank "
+        "0 has drawn. on: always, which rules out RDMA, UCX and MPI between hosts. off: never."},
     Key{"job", "",
         "The job's name in goss_comm_create_env. Ranks of another job are turned away. If empty, the name that "
         "torchrun, Slurm or mpirun gives the job."},
@@ -357,6 +358,12 @@ std::string Config::value_of(std::string_view key, std::string_view text) {
   if (is_final(given)) return unquoted(std::string_view(given).substr(1));
   const char* value = from_environment(key);
   return unquoted(value != nullptr ? value : given);
+}
+
+/// A drawn secret has come by the program's own channel, so the data need be no less open than that.
+TlsUse Config::tls_of_data() const noexcept {
+  if (encrypt == Encrypt::off || !secret.is_set()) return TlsUse::never;
+  return encrypt == Encrypt::automatic && secret.origin() == Secret::Origin::drawn ? TlsUse::if_public : TlsUse::always;
 }
 
 std::string Config::common() const {

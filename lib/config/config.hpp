@@ -29,7 +29,7 @@ enum class Node {
 
 /// Whether data between hosts go by TLS.
 enum class Encrypt {
-  automatic,  ///< if there is a secret, and the transport is tcp
+  automatic,  ///< by tcp; under a drawn secret only to and from public addresses
   on,
   off
 };
@@ -106,6 +106,8 @@ struct Config {
   static std::string value_of(std::string_view key, std::string_view text);
   /// The keys that must have the same values on all ranks, as one text.
   [[nodiscard]] std::string common() const;
+  /// Follows from `encrypt` and `secret`.
+  [[nodiscard]] TlsUse tls_of_data() const noexcept;
   /// Refers to this object.
   [[nodiscard]] GossipChoice gossip() const noexcept {
     return {mixing,    outer, every,        every_from,         staleness,

@@ -58,9 +58,13 @@ class SocketConnection final : public ControlConnection {
 /// Connects to the ranks below this one, and to those above that cannot connect.
 class SocketNetwork final : public ControlNetwork {
  public:
-  SocketNetwork(int rank, std::string_view interface, const Secret& secret) : rank_(rank), secret_(secret) {
-    if (acceptor_.fd() < 0) fail(Status::system, "cannot listen for control connections: ", errno_text(errno));
-    self_ = Contact::of_listener(acceptor_.port(), interface);
+  SocketNetwork(int rank, std::string_view interface, const Secret& secret, const Binding& binding)
+      : rank_(rank),
+        secret_(secret),
+        acceptor_(Port::open(0, binding), {kMostStrangers, sizeof(RankHandshakes::Hello)}) {
+    const Port& port = acceptor_.listener();
+    if (!port.valid()) fail(Status::system, "cannot listen for control connections: ", errno_text(errno));
+    self_ = Contact::of_listener(port.number(), interface, port.binding());
   }
 
   [[nodiscard]] std::vector<std::byte> address() const override { return self_.short_blob(); }
@@ -96,7 +100,7 @@ class SocketNetwork final : public ControlNetwork {
 
   int rank_;
   Secret secret_;
-  Acceptor acceptor_{listen_on(0), {kMostStrangers, sizeof(RankHandshakes::Hello)}};
+  Acceptor acceptor_;
   Contact self_;
   std::optional<RankHandshakes> handshakes_;
   std::map<int, std::uint64_t> awaited_;  // These are the tokens of the ranks that are not connected yet.
@@ -104,8 +108,9 @@ class SocketNetwork final : public ControlNetwork {
 
 }  // namespace
 
-std::unique_ptr<ControlNetwork> control_by_sockets(int rank, std::string_view interface, const Secret& secret) {
-  return std::make_unique<SocketNetwork>(rank, interface, secret);
+std::unique_ptr<ControlNetwork> control_by_sockets(int rank, std::string_view interface, const Secret& secret,
+                                                   const Binding& binding) {
+  return std::make_unique<SocketNetwork>(rank, interface, secret, binding);
 }
 
 }  // namespace gossamer

@@ -61,7 +61,8 @@ class ControlNetwork {
 // Other ranks try the addresses of the network device `interface` first. Both functions throw `system`.
 
 /// Each connection is a socket that the kernel watches, so the rank needs no thread. With a secret it is TLS.
-std::unique_ptr<ControlNetwork> control_by_sockets(int rank, std::string_view interface, const Secret& secret);
+std::unique_ptr<ControlNetwork> control_by_sockets(int rank, std::string_view interface, const Secret& secret,
+                                                   const Binding& binding = {});
 /// The connections go by the control links of the listener, which outlast them. `outer`: see
 /// Bootstrap::outer_address().
 std::unique_ptr<ControlNetwork> control_by_links(std::shared_ptr<group::NodeListener> listener,

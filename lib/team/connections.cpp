@@ -14,6 +14,7 @@
 #include "lib/membership/group/node_listener.hpp"
 #include "lib/team/greeting.hpp"
 #include "lib/team/network_endpoints.hpp"
+#include "lib/team/own_listener.hpp"
 #include "lib/team/rdma_probe.hpp"
 #include "transport/carrier.hpp"
 #include "transport/site.hpp"
@@ -122,7 +123,9 @@ Connections Wiring::connect(Listener listener) {
                    .survives = config_.survives || config_.shrinks,
                    .timeout_seconds = config_.timeout_seconds,
                    .call_timeout_seconds = config_.call_timeout_seconds,
-                   .secret = config_.encrypt == Encrypt::off ? Secret() : config_.secret,
+                   .secret = config_.secret,
+                   .tls = config_.tls_of_data(),
+                   .tls_seconds = bootstrap_.tls_seconds,
                    .streams = bootstrap_.listener ? bootstrap_.listener->streams() : nullptr};
   if (bootstrap_.carrier) {
     connect_by_carrier(*bootstrap_.carrier);
@@ -151,7 +154,7 @@ void Wiring::find_ways(Listener listener) {
   if (listener.cards.empty()) {
     const auto open = [&] {
       Blob blob;
-      listener.open(bootstrap_, config_).append_to(blob);
+      listener.open(bootstrap_, config_, places_).append_to(blob);
       return blob;
     };
     for (const Blob& blob : gather_blobs(bootstrap_, open)) {
@@ -177,8 +180,7 @@ void Wiring::note_use_of_ucx() {
   const std::string transport = Spec::parse(config_.transport).name;
   if (transport != "ucx" && (transport != "auto" || !made_.context.any_wants_ucx)) return;
   made_.clear_way = "UCX";
-  const auto is_on_first_host = [this](const Place& place) { return place.host == host_of(0); };
-  if (config_.encrypt != Encrypt::on || std::ranges::all_of(places_, is_on_first_host)) return;
+  if (config_.encrypt != Encrypt::on || are_on_one_host(places_)) return;
   fail(Status::argument, "encrypt=on does not go with UCX, which stays unencrypted. Rank ",
        std::ranges::find_if(cards_, &Card::wants_ucx) - cards_.begin(),
        " asks for UCX, by UCX_TLS or by several devices: take transport=tcp");
@@ -225,7 +227,7 @@ bool Wiring::shares_no_host() const {
 }
 
 bool Wiring::may_use_rdma() const {
-  const bool one_host = std::ranges::all_of(places_, [&](const Place& place) { return place.host == host_of(0); });
+  const bool one_host = are_on_one_host(places_);
   return std::ranges::any_of(cards_,
                              [&](const Card& card) { return card.expects_rdma && !(one_host && card.allows_tcp); });
 }
@@ -252,7 +254,14 @@ void Wiring::connect_detector(std::vector<int> spares) {
       std::erase(spares, witness);
     }
   }
-  made_.detector->connect(peers, addresses, same_host, kConnectingShare * config_.timeout_seconds, spares);
+  try {
+    made_.detector->connect(peers, addresses, same_host, kConnectingShare * config_.timeout_seconds, spares);
+  } catch (const Error& error) {
+    const bool is_unreached = error.status() == Status::system || error.status() == Status::timeout;
+    if (!is_unreached || made_.context.interface.empty()) throw;
+    fail(error.status(), "this rank listens only at interface=", made_.context.interface,
+         ", which may lead elsewhere: ", error.what());
+  }
 }
 
 /// The first ranks connect while the bootstrap still sends to the last ranks, and may wait behind those bytes. A single
@@ -359,7 +368,9 @@ void Wiring::learn(const std::vector<Findings>& all) {
     if (is_near(static_cast<int>(rank))) made_.context.shares_memory &= all[rank].sees_files && all[rank].has_room;
   }
   several_networks_ = std::ranges::any_of(devices_, [](const auto& host) { return host.second.size() > 1; });
-  if (made_.context.interface.empty()) made_.context.devices = devices_[host_of(bootstrap_.rank())];
+  if (!made_.context.interface.empty()) return;
+  made_.context.devices =
+      are_on_one_host(places_) ? std::vector<std::string>{"lo"} : devices_[host_of(bootstrap_.rank())];
 }
 
 std::unique_ptr<Endpoint> Wiring::open_endpoints() {
@@ -454,12 +465,17 @@ Card Card::take(ByteReader& reader) {
   return card;
 }
 
-Card Listener::open(const Bootstrap& bootstrap, const Config& config) {
+Card Listener::open(const Bootstrap& bootstrap, const Config& config, std::span<const Place> places) {
   Card card;
   if (bootstrap.carrier || find_transport(Spec::parse(config.transport).name).same_process) return card;
   const std::string device = config.interface.empty() ? bootstrap.device() : config.interface;
+  // Within a host the calls go to a port on the loopback that the callee holds, so nobody else can hear its token.
+  // There a handshake only serves to explain, before the data need TLS, why that fails. A rendezvous has done so
+  // already.
+  const bool tries_tls = config.tls_of_data() == TlsUse::always && !bootstrap.secret().is_set();
+  const Secret secret = tries_tls || !are_on_one_host(places) ? config.secret : Secret();
   auto network = bootstrap.listener ? control_by_links(bootstrap.listener, device, bootstrap.outer_address())
-                                    : control_by_sockets(bootstrap.rank(), device, config.secret);
+                                    : control_by_sockets(bootstrap.rank(), device, secret, binding_for(config, places));
   detector = std::make_unique<FailureDetector>(bootstrap.rank(), std::move(network), bootstrap.revocation);
   detector->remind_by(long_wait_of(bootstrap, config));
   card.control_address = detector->address();

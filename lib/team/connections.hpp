@@ -50,8 +50,8 @@ struct Card {
 
 /// Where neighbours find this rank until they have connected.
 struct Listener {
-  /// Opens it, unless ranks are threads of one process. Throws `system`.
-  Card open(const Bootstrap& bootstrap, const Config& config);
+  /// Opens it, unless ranks are threads of one process. Members of a view need no `places`. Throws `system`.
+  Card open(const Bootstrap& bootstrap, const Config& config, std::span<const Place> places);
 
   std::unique_ptr<FailureDetector> detector;
   Fd witness;               ///< the card's file

@@ -15,6 +15,7 @@ class TeamBootstrap final : public Bootstrap {
   explicit TeamBootstrap(TeamCall& call) noexcept : call_(call) {
     carrier = call.team().carrier;
     listener = call.team().listener;
+    tls_seconds = call.team().tls_seconds;
   }
   [[nodiscard]] int rank() const noexcept override { return call_.team().rank; }
   [[nodiscard]] int size() const noexcept override { return call_.team().size; }

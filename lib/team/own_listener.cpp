@@ -1,5 +1,7 @@
 #include "lib/team/own_listener.hpp"
 
+#include <sstream>
+
 #include "lib/membership/failure_detector.hpp"
 #include "transport/rdma.hpp"
 #include "transport/site.hpp"
@@ -26,7 +28,7 @@ bool may_take_tcp(const Config& config) {
 group::Identity identity_for(const Config& config) {
   group::Identity self;
   self.secret = config.secret;
-  self.encrypts_data = config.encrypt != Encrypt::off;
+  self.tls_of_data = config.tls_of_data();
   self.log = Log(-1, config.log);
   self.has_fixed_ranks = !config.shrinks;
   self.trusts_closes = !config.needs_majority;
@@ -35,9 +37,20 @@ group::Identity identity_for(const Config& config) {
   return self;
 }
 
-std::shared_ptr<group::NodeListener> open_listener_of_rank(const Config& config) {
+Binding binding_for(const Config& config, std::span<const Place> places) {
+  if (!config.shrinks && are_on_one_host(places)) return Binding::to_loopback();
+  std::vector<std::string> devices;
+  std::istringstream list(without_rdma_ports(config.interface));
+  for (std::string device; std::getline(list, device, ',');) devices.push_back(device);
+  return Binding::to_devices(devices);
+}
+
+std::shared_ptr<group::NodeListener> open_listener_of_rank(const Config& config, std::span<const Place> places) {
   const PortRange ports = may_take_tcp(config) ? tcp_settings_of(config).ports : PortRange();
-  return std::make_shared<group::NodeListener>(identity_for(config), tcp::listen_on_one_of(ports), config.interface,
+  group::Identity self = identity_for(config);
+  const Binding binding = binding_for(config, places);
+  if (are_on_one_host(places)) self.data_contact = {};  // Data then go the way of the control link.
+  return std::make_shared<group::NodeListener>(std::move(self), tcp::listen_on_one_of(ports, binding), config.interface,
                                                FailureDetector::kVanishedSeconds);
 }
 

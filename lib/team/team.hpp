@@ -80,7 +80,7 @@ class Team {
   /// The lines of goss_comm_describe that come before the tensors.
   [[nodiscard]] std::string describe() const;
 
-  const Config config;
+  Config config;  ///< It gets a secret that rank 0 has drawn, and never changes afterwards.
   GossipChoice gossip = config.gossip();
   const int rank;
   const int size;
@@ -116,6 +116,8 @@ class Team {
 
   std::shared_ptr<Carrier> carrier;               ///< See Bootstrap::carrier.
   std::shared_ptr<group::NodeListener> listener;  ///< See Bootstrap::listener.
+  /// See Bootstrap::tls_seconds. The next team goes on counting.
+  std::shared_ptr<std::atomic<double>> tls_seconds = std::make_shared<std::atomic<double>>();
   MessageMemory message_memory;
   std::unique_ptr<Endpoint> endpoint;
   std::string device;  ///< See Bootstrap::device().

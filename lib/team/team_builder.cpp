@@ -28,6 +28,27 @@
 namespace gossamer {
 namespace {
 
+bool opens_port(const Config& config, const Bootstrap& bootstrap) {
+  return !bootstrap.carrier && !find_transport(Spec::parse(config.transport).name).same_process;
+}
+
+/// How a rank comes by the job's secret. All ranks must agree on that.
+enum class SecretSource : std::uint8_t { none, own, rank_0 };
+
+SecretSource secret_source(const Config& config, const Bootstrap& bootstrap) {
+  if (config.secret.is_set()) return SecretSource::own;
+  return opens_job(config.secret_file) || !opens_port(config, bootstrap) ? SecretSource::none : SecretSource::rank_0;
+}
+
+/// AES-128 has no use for more bits, and an all-gather makes room for them in the blob of each rank.
+using DrawnKey = std::array<std::byte, 16>;
+
+Secret drawn_secret(const DrawnKey& drawn) {
+  Secret::Key key{};
+  std::ranges::copy(drawn, key.begin());
+  return {key, Secret::Origin::drawn};
+}
+
 /// What each rank tells all others first.
 struct Introduction {
   std::uint64_t config = 0;  // hash of the version and of Config::common()
@@ -36,17 +57,20 @@ struct Introduction {
   std::uint32_t tag_salt = 0;  // random; the communicator has a hash of all ranks' salts
   int trace = 0;               // 0 if the rank writes none; else 1, but of rank 0 Trace::number()
   bool names_topology = false;
-  bool has_secret = false;
-  std::uint32_t misspelt = 0;  // hash_of_misspelt_variables()
-  Card card;
+  SecretSource secret = SecretSource::none;
+  std::uint32_t misspelt = 0;   // hash_of_misspelt_variables()
+  Card card;                    // Only the members of a view have theirs already.
+  std::optional<DrawnKey> key;  // Only rank 0 has one, under SecretSource::rank_0.
 
   [[nodiscard]] Blob blob() const {
     Blob bytes;
     for (const std::uint64_t each : {config, place.host}) append(bytes, each);
     for (const std::uint32_t each : {cores, tag_salt}) append(bytes, each);
     for (const int each : {place.numa, place.cache, trace}) append_number(bytes, static_cast<std::uint32_t>(each));
-    append_number(bytes, (names_topology ? 1U : 0U) | (has_secret ? 2U : 0U) | std::uint64_t{misspelt} << 2);
+    append_number(bytes,
+                  (names_topology ? 1U : 0U) | static_cast<unsigned>(secret) << 1 | std::uint64_t{misspelt} << 3);
     card.append_to(bytes);
+    if (key) append(bytes, *key);
     return bytes;
   }
   static Introduction of(Bytes blob) {
@@ -59,9 +83,10 @@ struct Introduction {
     }
     const auto flags = take_number(reader);
     theirs.names_topology = (flags & 1) != 0;
-    theirs.has_secret = (flags & 2) != 0;
-    theirs.misspelt = static_cast<std::uint32_t>(flags >> 2);
+    theirs.secret = static_cast<SecretSource>(flags >> 1 & 3);
+    theirs.misspelt = static_cast<std::uint32_t>(flags >> 3);
     theirs.card = Card::take(reader);
+    if (reader.remaining() > 0) theirs.key = reader.get<DrawnKey>();
     return theirs;
   }
 };
@@ -84,16 +109,17 @@ Place own_place(const Bootstrap& bootstrap, const Team* before) {
   return host ? Place{.host = *host} : this_place();
 }
 
-Config checked(Config config) {
-  const bool has_network = !find_transport(Spec::parse(config.transport).name).same_process;
+Config checked(Config config, const Bootstrap& bootstrap) {
   if (!is_automatic(config.codec)) static_cast<void>(make_codec(config.codec, Shape{DType::float32, {0, 0}}));
   find_gossip_method(config.mixing);
   expect_allowed(Refused::communicator, {config});
   outer_rule(config.outer, 1);
-  if (has_network && !config.secret.is_set()) config.secret = read_secret(config.secret_file);
-  if (has_network && !config.secret.is_set() && config.encrypt == Encrypt::on) {
-    fail(Status::argument, "encrypt=on needs a secret: set secret_file= or GOSSAMER_SECRET on all ranks");
+  if (find_transport(Spec::parse(config.transport).name).same_process || config.secret.is_set()) return config;
+  if (opens_job(config.secret_file) && config.encrypt == Encrypt::on) {
+    fail(Status::argument, "encrypt=on needs a secret: leave out secret_file=none");
   }
+  config.secret = bootstrap.secret();
+  if (!config.secret.is_set()) config.secret = (config.shrinks ? stored_secret : given_secret)(config.secret_file);
   return config;
 }
 
@@ -141,8 +167,15 @@ class TeamBuilder {
 
 void TeamBuilder::build(const std::vector<Introduction>& all, Listener listener) {
   compare_configurations(all);
+  if (all.front().key) team_.config.secret = drawn_secret(*all.front().key);
   open_traces(all);
-  for (const Introduction& each : all) listener.cards.push_back(each.card);
+  if (bootstrap_.is_of_view()) {
+    for (const Introduction& each : all) listener.cards.push_back(each.card);
+  } else if (config_.survives && opens_port(config_, bootstrap_)) {
+    all_or_none(bootstrap_, [this] { bootstrap_.listener = open_listener_of_rank(config_, team_.places); });
+  }
+  if (before_ != nullptr) team_.tls_seconds = before_->tls_seconds;
+  bootstrap_.tls_seconds = team_.tls_seconds;
   team_.listener = bootstrap_.listener;
   team_.device = bootstrap_.device();
   team_.carrier = bootstrap_.carrier;
@@ -159,7 +192,8 @@ void TeamBuilder::build(const std::vector<Introduction>& all, Listener listener)
 void TeamBuilder::introduce(Introduction& mine, const Place& place) {
   const std::string common = config_.common();
   mine.names_topology = config_.names_topology;
-  mine.has_secret = config_.secret.is_set();
+  mine.secret = secret_source(config_, bootstrap_);
+  if (mine.secret == SecretSource::rank_0 && team_.rank == 0) fill_randomly(mine.key.emplace());
   if (before_ == nullptr) mine.misspelt = hash_of_misspelt_variables();
   const std::string_view version = goss_version();
   mine.config = fnv1a(common.data(), common.size(), fnv1a(version.data(), version.size()));
@@ -217,9 +251,11 @@ void TeamBuilder::compare_configurations(const std::vector<Introduction>& all) {
   }
   for (std::size_t rank = 0; rank < all.size(); ++rank) {
     if (all[rank].config != all.front().config) fail_for_configuration(rank);
-    if (all[rank].has_secret != all.front().has_secret) {
-      fail(Status::mismatch, "rank ", all[rank].has_secret ? rank : 0, " has a secret, and rank ",
-           all[rank].has_secret ? 0 : rank, " has none: give all processes the same secret_file= or GOSSAMER_SECRET");
+    if (all[rank].secret != all.front().secret) {
+      constexpr std::array<std::string_view, 3> kWords = {"secret_file=none", "a given secret", "no given secret"};
+      fail(Status::mismatch, "rank ", rank, " has ", kWords.at(static_cast<std::size_t>(all[rank].secret)),
+           ", and rank 0 has ", kWords.at(static_cast<std::size_t>(all.front().secret)),
+           ": give all processes the same secret_file= or GOSSAMER_SECRET, or leave both out");
     }
     team_.places.push_back(all[rank].place);
     const Introduction& own = all[static_cast<std::size_t>(team_.rank)];
@@ -318,11 +354,10 @@ void TeamBuilder::connect(Listener listener) {
   team_.log.debug("connected to ", neighbours.size(), " neighbours by ", config_.transport);
 }
 
-/// Whoever sets a secret expects encryption.
+/// Whoever gives a secret expects encryption.
 void TeamBuilder::warn_of_clear_data(std::string_view way) {
-  const auto is_here = [this](const Place& place) { return place.host == team_.places.front().host; };
-  if (way.empty() || !config_.secret.is_set() || config_.encrypt != Encrypt::automatic) return;
-  if (std::ranges::all_of(team_.places, is_here)) return;
+  if (way.empty() || config_.secret.origin() != Secret::Origin::given || config_.encrypt != Encrypt::automatic) return;
+  if (are_on_one_host(team_.places)) return;
   team_.warn_once(sentence("a secret is set, but data between hosts go unencrypted, by ", way,
                            ". Only transport=tcp encrypts; encrypt=off spares this warning"));
 }
@@ -499,7 +534,7 @@ std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> con
   listener.rdma.had_rdma = before != nullptr && before->has_rdma;
   const auto introduce = [&] {
     Introduction mine;
-    team = std::make_unique<Team>(checked(configuration()), bootstrap.rank(), bootstrap.size());
+    team = std::make_unique<Team>(checked(configuration(), bootstrap), bootstrap.rank(), bootstrap.size());
     team->lacks_rdma = before != nullptr && before->lacks_rdma;
     if (before != nullptr) {
       team->warnings = before->warnings;
@@ -507,10 +542,8 @@ std::unique_ptr<Team> build_team(Bootstrap& bootstrap, FunctionRef<Config()> con
     }
     builder.emplace(bootstrap, *team, before);
     builder->introduce(mine, own_place(bootstrap, before));
-    const bool has_network = !find_transport(Spec::parse(team->config.transport).name).same_process;
-    if (team->config.survives && has_network && !bootstrap.carrier)
-      bootstrap.listener = open_listener_of_rank(team->config);
-    mine.card = listener.open(bootstrap, team->config);
+    // Other ranks must first learn each other's hosts and the secret.
+    if (bootstrap.is_of_view()) mine.card = listener.open(bootstrap, team->config, {});
     return mine.blob();
   };
   const std::vector<Introduction> all = gather_introductions(bootstrap, introduce);
@@ -524,7 +557,7 @@ void expect_same_configuration(Bootstrap& bootstrap, FunctionRef<Config()> confi
   std::optional<Team> team;
   std::optional<TeamBuilder> builder;
   const std::vector<Introduction> all = gather_introductions(bootstrap, [&] {
-    Config config = checked(configuration());
+    Config config = checked(configuration(), bootstrap);
     config.trace.clear();
     Introduction mine;
     builder.emplace(bootstrap, team.emplace(std::move(config), bootstrap.rank(), bootstrap.size()), nullptr);

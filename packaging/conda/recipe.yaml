@@ -37,6 +37,7 @@ requirements:
     - libhwy
     - libxml2-devel  # which pkg-config wants for hwloc
     - ${{ mpi }}
+    - openssl
     - pugixml
     - ucx
   run:

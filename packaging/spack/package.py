@@ -29,7 +29,7 @@ class Gossamer(CMakePackage):
     depends_on("ucx+verbs+rc+ud+dc+mlx5_dv+cma", when="+rdma")  # Spack's default knows TCP and shared memory only
     depends_on("hwloc@2.1:")
     depends_on("highway@1.0.3:")
-    depends_on("openssl@3:", type="run")  # opened at run time, for secrets
+    depends_on("openssl@3:", type=("build", "run"))  # opened at run time, for secrets
     depends_on("pugixml@1.11:")
     depends_on("mpi", when="+mpi")
 

@@ -10,6 +10,7 @@
 #   alloc        two ranks of one host with data from goss_alloc
 #   hosts        ResNet-50's gradients on four hosts, beside the fastest tuned MPI
 #   calls        reduce-scatter, all-gather, gossip and encryption
+#   encryption   ResNet-50's gradients at 10 Gbit/s, in the clear and encrypted
 #   priorities   training steps whose first layers go first, with their picture
 #   small        small calls between hosts, beside Open MPI
 #   deal         a pool's deal between hosts, beside MPI_Alltoallv
@@ -45,8 +46,8 @@
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
-usual=(machine rates local loopback backend alloc hosts calls priorities small deal own ddp far threads memory footprint
-  exchange late straggler scale)
+usual=(machine rates local loopback backend alloc hosts calls encryption priorities small deal own ddp far threads
+  memory footprint exchange late straggler scale)
 long=(topologies gradients outer real ranks periods pool ratios comparison gossip race picture gpu unequal churn
   simulator homes)
 case ${1:-} in --help|-h) usage; exit ;; esac
@@ -58,6 +59,7 @@ done
 
 figures=$root/scripts/figures
 torch=torch==2.16.0
+export GOSSAMER_ENCRYPT=off  # The rivals do not encrypt, either.
 export LD_LIBRARY_PATH=$root/build/release PYTHONPATH=$root/bindings/python
 
 # write NAME COMMAND…: shows the table that the command prints. Only a whole table goes into the page.

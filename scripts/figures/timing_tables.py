@@ -10,7 +10,6 @@ import contextlib
 import json
 import os
 import re
-import secrets
 import shlex
 import shutil
 import signal
@@ -164,7 +163,7 @@ def calls() -> Rows:
     yield ["ms for 16 MiB", "Gossamer", "floor", "Open MPI"]
     cases = {
         "all-reduce": "--against mpi",
-        "all-reduce, `encrypt=on`": "--config encrypt=on",
+        "all-reduce, `encrypt=on`": "--config encrypt==on",
         "all-reduce, `transport=ucx`": "--transport ucx",
         "reduce-scatter": "-o reduce-scatter --against mpi",
         "all-gather": "-o allgather --against mpi",
@@ -173,10 +172,19 @@ def calls() -> Rows:
     with emulated(4, "1gbit") as (plain, mpi):
         for name, options in cases.items():
             has_rival = "--against" in options
-            secret = ("env", f"GOSSAMER_SECRET={secrets.token_hex()}") if "encrypt" in options else ()
-            result = perf(f"-b 16M -e 16M -n 5 -w 1 {options}", mpi if has_rival else plain + secret)
+            result = perf(f"-b 16M -e 16M -n 5 -w 1 {options}", mpi if has_rival else plain)
             rival = ms(result["rival_median_seconds"]) if has_rival else ""
             yield [name, ms(result["median_seconds"]), ms(link_seconds(result, 1)), rival]
+
+
+def encryption() -> Rows:
+    yield ["ms for ResNet-50's gradients", "floor", "`encrypt=off`", "encrypted", "ratio"]
+    with emulated(2, "10gbit") as (plain, _):
+        for codec in "identity", "int8":
+            options = [f"{RESNET} --codec {codec} -n 21 -w 2 --config encrypt=={word}" for word in ("off", "auto")]
+            clear, encrypted = in_turn(options, plain)
+            times = clear["median_seconds"], encrypted["median_seconds"]
+            yield [f"`{codec}`", ms(link_seconds(clear, 10)), *map(ms, times), f"{times[1] / times[0]:.2f}"]
 
 
 def priorities() -> Rows:
@@ -418,7 +426,7 @@ def print_table(rows: Rows) -> None:
 
 def main() -> None:
     makers = rates, backend, alloc, hosts, calls, priorities, small, ddp, far, threads, growth, memory, late, straggler
-    further = deal, own, footprint, gpu, unequal, race, churn, simulator
+    further = encryption, deal, own, footprint, gpu, unequal, race, churn, simulator
     tables = {each.__name__: each for each in (*makers, *further, simulated_topologies, simulated_codecs)}
     if len(sys.argv) != 2 or sys.argv[1] not in tables:
         sys.exit(f"Name one table: {', '.join(tables)}")

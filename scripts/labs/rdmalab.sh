@@ -69,9 +69,11 @@ write_job() {
   local name
   for name in $(compgen -e); do
     case $name in
-      PATH | HOME | LD_LIBRARY_PATH | PYTHON* | GOSSAMER_* | UCX_* | OMPI_* | OMP_*) printf 'export %s=%q\n' "$name" "${!name}" ;;
+      PATH | LD_LIBRARY_PATH | PYTHON* | GOSSAMER_* | UCX_* | OMPI_* | OMP_*) printf 'export %s=%q\n' "$name" "${!name}" ;;
     esac
   done
+  # The machine's files are read-only, and the ranks of all users are to have one secret.
+  echo 'export HOME=/run/home && mkdir ~ && (umask 077 && echo "the secret of an emulated lab" >~/.gossamer_secret)'
   echo "export LAB_HOSTS=$hosts LAB_RAILS=$rails"
   printf 'mount -t 9p -o trans=virtio,msize=512000,cache=mmap here %q && cd %q && ' "$PWD" "$PWD"
   printf '%q ' bash /run/lab/hosts.sh "$@"

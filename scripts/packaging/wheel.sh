@@ -40,9 +40,10 @@ build_dependencies() (
       -DCMAKE_SYSTEM_NAME=Linux -DBUILD_TESTING=OFF -DHWY_ENABLE_{CONTRIB,EXAMPLES,TESTS}=OFF &&
       cmake --build $name --target install || exit
   done
-  cp -a /usr/include/{boost,eigen3,CLI,ucm,ucp,ucs,uct} "$(pkg-config --variable includedir pmix)"/pmix* "$1/include" &&
+  cp -a /usr/include/{boost,eigen3,CLI,openssl,ucm,ucp,ucs,uct} "$(pkg-config --variable includedir pmix)"/pmix* "$1/include" &&
     cp -a /usr/share/eigen3 "$1/share" && cp -a /usr/share/cmake/CLI11 "$1/share/cmake" || exit
-  for name in ucx pmix; do
+  cp -a /usr/include/*-linux-gnu/openssl "$1/include" || exit  # These two headers fit both processors.
+  for name in ucx pmix libssl; do
     printf 'Name: %s\nDescription: headers\nVersion: %s\nCflags: -I%s\n' $name "$(pkg-config --modversion $name)" \
       "$1/include" >"$1/lib/pkgconfig/$name.pc"
   done

@@ -37,9 +37,10 @@ Outcome tokens_under_filter(std::uint32_t action) {
       .front();
 }
 
-TEST_CASE("tokens come from getrandom, and from /dev/urandom where the kernel lacks it") {
+TEST_CASE("tokens come from getrandom, and from nowhere else") {
   CHECK(tokens_under_filter(SECCOMP_RET_KILL_PROCESS).signal == SIGSYS);
-  CHECK(tokens_under_filter(SECCOMP_RET_ERRNO | ENOSYS).said == "different");
+  CHECK(tokens_under_filter(SECCOMP_RET_ALLOW).said == "different");
+  CHECK(tokens_under_filter(SECCOMP_RET_ERRNO | ENOSYS).said.c_str() == doctest::Contains("no random numbers"));
 }
 
 }  // namespace

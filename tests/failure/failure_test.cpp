@@ -211,7 +211,7 @@ TEST_CASE("a rank that never starts is named by all others") {
 TEST_CASE("a port that is taken is a system error that names it") {
   const Trial trial{kShared + " timeout=1", 2};
   Fleet fleet(test::built_path("failure_worker"), trial.ranks, plan_of(trial));
-  const Fd taken = listen_at("127.0.0.1", fleet.port());
+  const Fd taken = listen_at(SocketAddress::loopback().with_port(fleet.port()));
   REQUIRE(taken.valid());
   fleet.start(0);
   fleet.start(1);

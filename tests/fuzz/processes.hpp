@@ -21,7 +21,7 @@ inline std::pair<Fd, Fd> socket_pair() {
 }
 
 inline Fd listen_on_loopback() {
-  return listen_at("127.0.0.1", 0);
+  return listen_at(SocketAddress::loopback());
 }
 
 /// A connection to a port of this host. It ends by a reset, so that it leaves no port waiting.

@@ -77,5 +77,5 @@ old=("${emulator[@]}" "$system/ld-2.28.so" --inhibit-cache --library-path "$syst
 # shellcheck disable=SC2046  # a list of options
 "$toolchain/bin/$processor-conda-linux-gnu-gcc" sum.c -o sum -Wl,-rpath,"$prefix/lib" \
   $(PKG_CONFIG_PATH=$prefix/lib/pkgconfig pkg-config --cflags --libs gossamer)
-on_two_ranks "${old[@]}" ./sum
+on_two_ranks env GOSSAMER_SECRET_FILE=none "${old[@]}" ./sum  # This old system has no OpenSSL.
 timeout 100 "${old[@]}" "$command" "${check[@]}"

@@ -18,7 +18,7 @@ from fleet import HANG_SECONDS, Lab, Process
 HOSTS = 8
 BEHIND_NAT = 5
 LINKS = "20mbit --rtt 60ms --loss 0.1"
-CONFIG = "codec=int4 every=100 fragments=2 late=15 encrypt=on patience=1 timeout=120 log=info"
+CONFIG = "codec=int4 every=100 fragments=2 late=15 encrypt==on patience=1 timeout=120 log=info"
 TRAINING = [sys.executable, "-B", str(Path(__file__).with_name("home_training.py"))]
 
 

@@ -53,13 +53,13 @@ def watched(config="", secret=SECRET, size=3):
 
 class Reading(unittest.TestCase):
     def test_without_a_secret_and_under_encrypt_off_the_gradients_show(self):
-        for config, secret in ("", None), ("encrypt=off", SECRET):
+        for config, secret in ("secret_file=none", None), ("encrypt=off", SECRET), ("encrypt=off", None):
             with self.subTest(config), watched(config, secret) as (proxy, _, _):
                 self.assertGreater(share_of_float_ends(proxy), 0.1)
 
-    def test_with_a_secret_every_connection_is_tls_after_its_greeting(self):
-        with watched("encrypt=on") as (proxy, fleet, members):
-            fleet.works([*members, fleet.start(environment={"GOSSAMER_SECRET": SECRET})])
+    def test_by_default_every_connection_is_tls_after_its_greeting(self):
+        with watched(secret=None) as (proxy, fleet, members):
+            fleet.works([*members, fleet.start()])
             self.assertLess(share_of_float_ends(proxy), 0.01)  # Random bytes have 2 in 256.
             self.assertIn(fleet.port, {each.port for each in proxy.connections})
             for each in list(proxy.connections):
@@ -164,7 +164,7 @@ class Meddling(unittest.TestCase):
 class Settings(unittest.TestCase):
     def test_encrypt_on_names_what_it_lacks(self):
         for config, secret, words in [
-            ("", {}, "encrypt=on needs a secret"),
+            ("secret_file=none", {}, "encrypt=on needs a secret"),
             ("transport=ucx", {"GOSSAMER_SECRET": SECRET}, "RDMA, UCX and MPI stay unencrypted"),
         ]:
             with self.subTest(words), Fleet(f"encrypt=on {config}") as fleet:

@@ -5,7 +5,7 @@ import unittest
 
 from fleet import Fleet
 
-CONFIG = "codec=int8 node=off"  # all goes by sockets
+CONFIG = "codec=int8 node=off secret_file=none"  # All goes by sockets, and the victim can read its own messages.
 WEIGHTS = 1 << 18  # for which newcomers follow
 
 SUM = ["sum:1", "sum:3", "sum:6", "commit:1", "commit:2"]

@@ -13,6 +13,11 @@ from fleet import Fleet
 
 LARGE = 1 << 18  # weights, for which newcomers follow
 SECRET = "a text of more than sixteen letters"
+STRANGERS = [
+    ({"GOSSAMER_SECRET_FILE": "none"}, "has a secret, and this"),
+    ({}, "has another secret"),
+    ({"GOSSAMER_SECRET": SECRET + "!"}, "has another secret"),
+]
 
 
 class Deaths(unittest.TestCase):
@@ -69,8 +74,9 @@ class Deaths(unittest.TestCase):
             fleet.works(members)
 
     def test_members_go_on_though_only_some_have_ended_a_sum_between_steps(self):
+        config = "transport=tcp node=off topology=complete secret_file=none"  # The victim reads its own messages.
         for sent in 1, 2, 3:
-            with self.subTest(sent), Fleet("transport=tcp node=off topology=complete", between="sum") as fleet:
+            with self.subTest(sent), Fleet(config, between="sum") as fleet:
                 fleet.founders = 4
                 members = [fleet.start(rank) for rank in range(3)]
                 fleet.start(3, die=f"sum:{sent}", after=3).wait()
@@ -312,7 +318,7 @@ class Secrets(unittest.TestCase):
             members = [fleet.start(0, config=f"secret_file={file.name}")]
             members.append(fleet.start(1, environment={"GOSSAMER_SECRET": SECRET}))
             fleet.works(members)
-            for environment, words in ({}, "has a secret"), ({"GOSSAMER_SECRET": SECRET + "!"}, "has another secret"):
+            for environment, words in STRANGERS:
                 stranger = fleet.start(1, config="timeout=2", environment=environment)
                 self.assertEqual((stranger.wait(), stranger.begun), (3, []))
                 self.assertIn(words, stranger.said)
@@ -328,16 +334,16 @@ class Secrets(unittest.TestCase):
                 fleet.founders = 2
                 members = [fleet.start(rank, environment={"GOSSAMER_SECRET": SECRET}) for rank in range(2)]
                 fleet.works(members)
-                self.assertEqual("has no secret" in members[0].said, is_group)
+                self.assertEqual("goes on to found a group without" in members[0].said, is_group)
 
     def test_only_who_knows_the_secret_takes_the_place_of_a_founder(self):
         with tempfile.TemporaryDirectory() as folder, Fleet(f"meet={folder}/members interface=lo") as fleet:
             fleet.founders = 2
             root = fleet.start(0, environment={"GOSSAMER_SECRET": SECRET})
-            for environment, words in ({}, "a secret, and this"), ({"GOSSAMER_SECRET": SECRET + "!"}, "another"):
+            for environment, words in STRANGERS:
                 stranger = fleet.start(1, environment=environment)
                 self.assertEqual((stranger.wait(), stranger.begun), (3, []))
-                self.assertIn(f"has {words}", stranger.said)
+                self.assertIn(words, stranger.said)
             fleet.works([root, fleet.start(1, environment={"GOSSAMER_SECRET": SECRET})])
 
 

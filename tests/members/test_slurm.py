@@ -11,6 +11,7 @@ import sys
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 from fleet import HANG_SECONDS, WORKER, Fleet, Process
 
@@ -161,6 +162,21 @@ class Srun(unittest.TestCase):
         self.works(founders, 2)
         newcomer = self.srun(1, ["--overlap", *RECIPE])  # the first step holds the processor of its dead task, too
         self.has_joined(newcomer, founders, 3)
+
+    @mock.patch.dict(os.environ, GOSSAMER_JOB="train")
+    def test_another_user_with_the_same_name_and_nodes_stays_out(self):
+        founders = self.srun(3, RECIPE)
+        self.works(founders, 3)
+        home = self.enterContext(tempfile.TemporaryDirectory())
+        os.chown(home, 65534, 65534)
+        keep = "+dac_read_search"  # The build may be among root's files.
+        user = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--inh-caps", keep]
+        variables = {**os.environ, "HOME": home, "SLURM_JOB_ID": self.job, "SLURM_JOB_NODELIST": "node1"}
+        stranger = Process([*user, "--ambient-caps", keep, WORKER, "config=patience=2 timeout=60"], variables)
+        self.addCleanup(stranger.end_all)
+        self.assertEqual((stranger.wait(), stranger.begun), (3, []))
+        self.assertIn("has another secret", stranger.said)
+        self.works(founders, 3)
 
     def test_a_single_task_waits_for_the_founders(self):
         newcomer = self.srun(1, ["--overlap", *RECIPE])

@@ -39,7 +39,7 @@ struct Server {
     serve_until([&] { return !client.next() && client.ended(); });
   }
 
-  Acceptor acceptor{listen_at("127.0.0.1", 0), {.connections = 2, .frame_bytes = 0}};
+  Acceptor acceptor{listen_at(SocketAddress::loopback()), {.connections = 2, .frame_bytes = 0}};
   int frames = 0;
 };
 
@@ -67,7 +67,7 @@ TEST_CASE("an acceptor lets go of a connection whose handshake has ended, and of
   server.await_close(finished);
   server.acceptor.close();
   server.await_close(silent);
-  CHECK(server.acceptor.fd() == -1);
+  CHECK_FALSE(server.acceptor.listener().valid());
 }
 
 }  // namespace

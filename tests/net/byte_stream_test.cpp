@@ -34,7 +34,7 @@ std::array<iovec, 2> two_parts(MutableBytes bytes, std::mt19937& random) {
 }
 
 TEST_CASE("a reset is no close in order, even if a send has met it first") {
-  const Fd listener = listen_at("127.0.0.1", 0);
+  const Fd listener = listen_at(SocketAddress::loopback());
   ByteStream stream(start_connect(local_address(listener)));
   std::array<pollfd, 1> ready = {{{listener.get(), POLLIN, 0}}};
   wait_for(ready, 60);
@@ -56,8 +56,8 @@ TEST_CASE("encrypted bytes arrive whole, however sender, system and receiver cut
       auto [near, far] = socket_pair(buffer);
       ByteStream sender(std::move(near));
       ByteStream receiver(std::move(far));
-      sender.encrypt(secret_from("sixteen letters!"), TlsRole::client, {});
-      receiver.encrypt(secret_from("sixteen letters!"), TlsRole::server, {});
+      sender.encrypt(Secret(key_from("sixteen letters!"), Secret::Origin::given), TlsRole::client, {});
+      receiver.encrypt(Secret(key_from("sixteen letters!"), Secret::Origin::given), TlsRole::server, {});
       Blob sent = random_bytes(count, random);
       Blob received(count);
       std::size_t taken = 0;
@@ -93,8 +93,8 @@ TEST_CASE("encrypted bytes arrive whole while one end, or both, renew their keys
     auto [near, far] = socket_pair(4096);
     std::array ends = {End{ByteStream(std::move(near)), random_bytes(kCount, random), Blob(back + 1)},
                        End{ByteStream(std::move(far)), random_bytes(back, random), Blob(kCount + 1)}};
-    ends[0].stream.encrypt(secret_from("sixteen letters!"), TlsRole::client, {}, 2);
-    ends[1].stream.encrypt(secret_from("sixteen letters!"), TlsRole::server, {}, 2);
+    ends[0].stream.encrypt(Secret(key_from("sixteen letters!"), Secret::Origin::given), TlsRole::client, {}, 2);
+    ends[1].stream.encrypt(Secret(key_from("sixteen letters!"), Secret::Origin::given), TlsRole::server, {}, 2);
     for (std::size_t turns = 0; ends[0].filled < back || ends[1].filled < kCount; ++turns) {
       REQUIRE(turns < kCount);
       End& end = ends[random() % 2];
@@ -172,7 +172,7 @@ class Conversation {
 constexpr const char* kQuestion = "what the two ends say";
 
 TEST_CASE("only without a secret can the way between two ends read what they say") {
-  for (const Secret& secret : {Secret(), secret_from("sixteen letters!")}) {
+  for (const Secret& secret : {Secret(), Secret(key_from("sixteen letters!"), Secret::Origin::given)}) {
     Conversation both(secret, secret, SIZE_MAX);
     CHECK(both.run(kQuestion) == kQuestion);
     CHECK((both.heard.find(kQuestion) == std::string::npos) == secret.is_set());
@@ -180,7 +180,7 @@ TEST_CASE("only without a secret can the way between two ends read what they say
 }
 
 TEST_CASE("whichever byte is altered, no end gets an altered frame") {
-  const Secret secret = secret_from("sixteen letters!");
+  const Secret secret = Secret(key_from("sixteen letters!"), Secret::Origin::given);
   Conversation undisturbed(secret, secret, SIZE_MAX);
   undisturbed.run(kQuestion);
   std::size_t unnoticed = 0;
@@ -202,8 +202,8 @@ TEST_CASE("ends with different secrets both say how the secrets differ") {
   const auto says = [](const std::string& all, const std::string& who, const std::string& what) {
     return all.substr(all.find(who)).find(" has " + what) == all.substr(all.find(who)).find(" has ");
   };
-  const Secret one = secret_from("sixteen letters!");
-  const std::string different = errors(one, secret_from("sixteen letters?"));
+  const Secret one = Secret(key_from("sixteen letters!"), Secret::Origin::given);
+  const std::string different = errors(one, Secret(key_from("sixteen letters?"), Secret::Origin::given));
   CHECK(says(different, "client", "another secret"));
   CHECK(says(different, "server", "another secret"));
   const std::string client_lacks = errors({}, one);

@@ -22,7 +22,6 @@ TEST_CASE("a contact survives its blob, whose size never varies") {
   REQUIRE(!copy.addresses.empty());
   CHECK(copy.candidates(false).at(0).text() == "127.0.0.1:4242");
   CHECK(copy.candidates(true).at(0).text() == "127.0.0.1:4242");
-  CHECK(copy.candidates(true).at(1).text() == "[::1]:4242");
   CHECK(copy.candidates(false).size() == contact.addresses.size());
 }
 

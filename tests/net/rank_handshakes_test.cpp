@@ -26,7 +26,8 @@ struct Side {
   }
 
   int rank;
-  Acceptor acceptor{listen_at("127.0.0.1", 0), {.connections = 4, .frame_bytes = sizeof(RankHandshakes::Hello)}};
+  Acceptor acceptor{listen_at(SocketAddress::loopback()),
+                    {.connections = 4, .frame_bytes = sizeof(RankHandshakes::Hello)}};
   RankHandshakes handshakes;
   std::vector<RankHandshakes::Outcome> outcomes;
 };

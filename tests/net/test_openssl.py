@@ -61,7 +61,7 @@ class Policies(unittest.TestCase):
         launcher = shutil.which("mpirun.mpich")
         self.assertIsNotNone(launcher, "scripts/install_deps.sh installs MPICH")
         for policies, config, reason in (
-            ((ONE_CURVE, OTHER_CURVE), "on_failure=fail", "no suitable key share"),
+            ((ONE_CURVE, OTHER_CURVE), "on_failure=fail", "alert handshake failure"),
             ((ONE_CURVE, OTHER_CURVE), "on_failure=continue", "no suitable key share"),
             ((OLD_TLS, OLD_TLS), "on_failure=fail", "no protocols available"),
         ):
@@ -82,6 +82,15 @@ class Policies(unittest.TestCase):
             fleet.until(lambda: "OpenSSL" in member.said, "the member says nothing")
             self.assert_reason(member.said, "no suitable key share")
             self.assertEqual(member.said.count("OpenSSL"), 1)
+
+    def test_a_program_may_export_an_openssl_of_its_own(self) -> None:
+        own = self.folder / "own.so"
+        names = "SSL_CTX_new", "SSL_new", "SSL_read_ex"
+        source = "".join(f"void {name}(void) {{ __builtin_trap(); }}" for name in names)
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", own, "-xc", "-"], input=source, text=True, check=True)
+        process = self.start([*PERF, "--ranks", "2", "--check"], LD_PRELOAD=str(own), GOSSAMER_TIMEOUT="60")
+        self.assertIn("TLS 1.3", process.communicate(timeout=HANG_SECONDS)[0])
+        self.assertEqual(process.returncode, 0)
 
     def test_the_loader_says_why_openssl_cannot_be_loaded(self) -> None:
         for name in "libssl.so.3", "libssl.so.4", "libssl.so.1.1":

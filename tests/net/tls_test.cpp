@@ -33,8 +33,8 @@ std::string kinds_of(Bytes records) {
 
 struct Ends {
   explicit Ends(std::uint64_t records_for_each_key)
-      : client(secret_from("sixteen letters!"), TlsRole::client, records_for_each_key),
-        server(secret_from("sixteen letters!"), TlsRole::server, records_for_each_key) {
+      : client(Secret(key_from("sixteen letters!"), Secret::Origin::given), TlsRole::client, records_for_each_key),
+        server(Secret(key_from("sixteen letters!"), Secret::Origin::given), TlsRole::server, records_for_each_key) {
     for (int turn = 0; turn < 2; ++turn) {
       client.shake_hands();
       server.feed(take_output(client));
@@ -64,8 +64,8 @@ TEST_CASE("no key of TLS makes more records than it may, and the reader need not
 }
 
 TEST_CASE("a wrong secret is told by the alert decrypt_error, and no other alert counts as a wrong secret") {
-  Tls client(secret_from("sixteen letters!"), TlsRole::client);
-  Tls server(secret_from("sixteen letters?"), TlsRole::server);
+  Tls client(Secret(key_from("sixteen letters!"), Secret::Origin::given), TlsRole::client);
+  Tls server(Secret(key_from("sixteen letters?"), Secret::Origin::given), TlsRole::server);
   client.shake_hands();
   server.feed(take_output(client));
   CHECK_THROWS_AS(server.shake_hands(), WrongSecretError);

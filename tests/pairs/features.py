@@ -109,8 +109,9 @@ SPECS = {
 #: One codec of each family meets all features. Each other codec meets all calls of the C API and all gossip methods.
 LEADING_CODECS = "int8", "qsgd", "topk", "randomk", "powersgd", "auto"
 
+OWN_CODECS = "my_bf16", "ternary"  # of examples/own_codec
 #: Values that the library takes, but lists in no table.
-UNLISTED = {"codec": ["auto", "my_bf16", "ternary"], "outer": ["unblended"]}
+UNLISTED = {"codec": ["auto", *OWN_CODECS], "outer": ["unblended"]}
 
 #: No job is an MPI program.
 NEVER_ACCEPTED = "transport=mpi"

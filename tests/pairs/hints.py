@@ -51,7 +51,7 @@ REFUSED_WITHOUT = [
     ("topology=random-regular|small-world", "ranks!=1|2"),
     ("on_failure=continue", "mixing=average|push-sum|moniqua|pairwise"),
     ("on_failure=shrink", f"{NETWORK} topology!=file|moshpit|random-regular|small-world"),
-    ("encrypt=on", "secret_file transport!=ucx"),
+    ("encrypt=on", "transport!=ucx"),
     ("transport=mpi", "!call"),  # No job is an MPI program.
 ]
 
@@ -68,7 +68,6 @@ IDLE_WITHOUT = [
     ("weights", f"mixing={COMPRESSING}|{PLAIN} mixing!=pairwise"),
     ("meet|patience|quorum|job|port", "on_failure=shrink"),
     ("interface|shortcuts|secret_file|encrypt", f"{NETWORK} hosts!=one"),
-    ("encrypt", "secret_file"),
     ("caches", "node!=off"),
     ("caches|node", "hosts!=each"),
     ("node=on|2", "hosts=two"),

@@ -145,6 +145,8 @@ class Trial:
             return None
         if not self.is_repeatable and "bits" in kind.shows_in:
             return None  # The bits of any two runs may differ.
+        if key == "seed" and job["codec"] in features.OWN_CODECS:
+            return None  # The library cannot know that these codecs draw no random numbers.
         if not isinstance(kind, features.Carries):
             job = self._quick_twin(on_failure=job["on_failure"])
         spreads_by_chance = runs.waits_for_nobody(job)

@@ -26,7 +26,7 @@ TEST_CASE("a reserved port is held before rank 0 listens on it, and between its 
   CHECK(is_held(port));
   CHECK(listen_on(port).valid());
   CHECK(is_held(port));
-  CHECK(listen_at("127.0.0.1", port).valid());
+  CHECK(listen_at(SocketAddress::loopback().with_port(port)).valid());
   CHECK(is_held(port));
 }
 

@@ -24,7 +24,7 @@ inline Rendezvous tree_rendezvous(int rank, int size, std::uint16_t port, double
           .address = "127.0.0.1",
           .ports = {port},
           .timeout_seconds = seconds,
-          .secret = read_secret(""),
+          .secret = given_secret(""),
           .largest_star = 0,
           .radix = 2};
 }

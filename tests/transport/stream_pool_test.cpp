@@ -66,7 +66,7 @@ int run_session(const Pools& pools, unsigned session, std::mt19937& random) {
 
 TEST_CASE("an endpoint gets only the messages of its own session, wherever the earlier sessions were cut") {
   std::mt19937 random(1);
-  for (const Secret& secret : {Secret(), secret_from("sixteen letters!")}) {
+  for (const Secret& secret : {Secret(), Secret(key_from("sixteen letters!"), Secret::Origin::given)}) {
     for (const int connections : {1, 3}) {
       const Pools pools;
       for (int i = 0; i < connections; ++i) pools.connect(secret);

@@ -1,10 +1,10 @@
 #include "tools/perf/ranks.hpp"
 
-#include <arpa/inet.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <array>
 #include <atomic>
 #include <barrier>
 #include <cstdio>
@@ -58,17 +58,41 @@ int gather_in_memory(void* context, const void* mine, void* all, std::size_t byt
   return 0;
 }
 
-/// Binds a free port, which no other program gets while the socket is open. SO_REUSEADDR lets rank 0 listen there.
-Fd reserve_port() {
-  Fd held(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
-  sockaddr_in address{};
-  address.sin_family = AF_INET;
-  const int on = 1;
-  if (!held.valid() || bind(held.get(), reinterpret_cast<sockaddr*>(&address), sizeof address) != 0 ||
-      setsockopt(held.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0) {
-    fail(Status::system, "no free port: ", std::strerror(errno));
+bool send_whole(const Fd& socket, Bytes bytes) {
+  return send(socket.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL) == std::ssize(bytes);
+}
+
+bool receive_whole(const Fd& socket, MutableBytes bytes) {
+  return bytes.empty() || recv(socket.get(), bytes.data(), bytes.size(), MSG_WAITALL) == std::ssize(bytes);
+}
+
+/// The context is a child's socket to its parent, which sends back the blobs of all children.
+int gather_by_parent(void* context, const void* mine, void* all, std::size_t bytes) {
+  const auto& [socket, ranks] = *static_cast<const std::pair<Fd, std::size_t>*>(context);
+  const bool has_sent =
+      send_whole(socket, bytes_in(bytes)) && send_whole(socket, {static_cast<const std::byte*>(mine), bytes});
+  return has_sent && receive_whole(socket, {static_cast<std::byte*>(all), bytes * ranks}) ? 0 : 1;
+}
+
+/// Serves gather_by_parent() until a child has closed its socket.
+void relay_blobs(const std::vector<Fd>& children) {
+  for (std::vector<std::byte> all;; all.clear()) {
+    for (const Fd& child : children) {
+      std::size_t bytes = 0;
+      if (!receive_whole(child, std::as_writable_bytes(std::span(&bytes, 1)))) return;
+      all.resize(all.size() + bytes);
+      if (!receive_whole(child, MutableBytes(all).last(bytes))) return;
+    }
+    for (const Fd& child : children) send_whole(child, all);
   }
-  return held;
+}
+
+goss_comm* meet_by_parent(Fd socket, int rank, int ranks, const std::string& config) {
+  std::pair context(std::move(socket), static_cast<std::size_t>(ranks));
+  const goss_bootstrap bootstrap{rank, ranks, gather_by_parent, &context};
+  goss_comm* comm = nullptr;
+  expect_ok(goss_comm_create(&bootstrap, config.c_str(), &comm), "making the communicator");
+  return comm;
 }
 
 goss_comm* join(const std::string& config) {
@@ -108,25 +132,26 @@ int run_threads(int ranks, const std::string& config, const RankMain& rank_main,
 }
 
 int run_children(int ranks, const std::string& config, const RankMain& rank_main, const BeforeRank& before) {
-  setenv("MASTER_ADDR", "127.0.0.1", 1);
-  const Fd reservation = reserve_port();
-  setenv("GOSSAMER_PORT", std::to_string(local_port(reservation)).c_str(), 1);
-  setenv("WORLD_SIZE", std::to_string(ranks).c_str(), 1);
-  std::vector<pid_t> children;
+  make_room_for_files(static_cast<std::size_t>(ranks), sentence("the parent of ", ranks, " ranks"));
+  std::vector<Fd> children;
   for (int rank = 0; rank < ranks; ++rank) {
-    const pid_t child = fork();
+    std::array ends = {-1, -1};
+    const pid_t child = socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) == 0 ? fork() : -1;
     if (child < 0) fail(Status::system, "cannot start rank ", rank, ": ", std::strerror(errno));
+    children.emplace_back(ends[0]);
+    Fd to_parent(ends[1]);
     if (child == 0) {
-      setenv("RANK", std::to_string(rank).c_str(), 1);
+      children.clear();
       std::exit(guarded(rank, [&] {
         if (before) before(rank);
-        return rank_main(join(config));
+        return rank_main(meet_by_parent(std::move(to_parent), rank, ranks, config));
       }));
     }
-    children.push_back(child);
   }
+  relay_blobs(children);
+  children.clear();
   int code = 0;
-  for (std::size_t left = children.size(); left > 0; --left) {
+  for (int left = ranks; left > 0; --left) {
     int status = 0;
     wait(&status);
     if (code == 0) code = exit_code_of(status);
@@ -165,6 +190,8 @@ int place_on_host() {
 }
 
 void default_rendezvous() {
+  const auto is_set = [](const char* name) { return std::getenv(name) != nullptr; };
+  if (!is_set("RANK") && !is_set("MASTER_ADDR") && (is_set("PMIX_NAMESPACE") || is_set("PMI_FD"))) return;
   setenv("MASTER_ADDR", "127.0.0.1", 0);
   // All ranks of a job on one host have the same parent process, the launcher's daemon; other jobs have another one.
   setenv("MASTER_PORT", std::to_string(20000 + getppid() % 12000).c_str(), 0);

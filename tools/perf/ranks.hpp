@@ -17,7 +17,7 @@ using BeforeRank = std::function<void(int place)>;
 
 /// Runs ranks as threads of this process. Returns the first exit code that is not 0.
 int run_threads(int ranks, const std::string& config, const RankMain& rank_main, const BeforeRank& before = {});
-/// Runs ranks as child processes, which find each other over a free port of the loopback device. The caller must not
+/// Runs ranks as child processes, which find each other through their parent. The caller must not
 /// have started threads yet. Returns the first exit code that is not 0; a rank that a signal ended counts as 128 +
 /// signal.
 int run_children(int ranks, const std::string& config, const RankMain& rank_main, const BeforeRank& before = {});
@@ -30,7 +30,8 @@ bool has_launcher();
 int ranks_on_this_host();
 /// This rank's number among the ranks of its host, as the launcher says. It is 0 if no known launcher says so.
 int place_on_host();
-/// Fills in MASTER_ADDR and MASTER_PORT for ranks that one launcher started on this host, unless they are set.
+/// Fills in MASTER_ADDR and MASTER_PORT for ranks that one launcher started on this host, unless they are set,
+/// or the ranks can meet through their launcher.
 void default_rendezvous();
 
 }  // namespace gossamer::tools

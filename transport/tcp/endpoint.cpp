@@ -49,6 +49,7 @@ std::unique_ptr<StreamSource> source_for(const EndpointContext& context, const S
 TcpEndpoint::TcpEndpoint(const Options& options, const EndpointContext& context)
     : rank_(context.rank),
       settings_(options, context),
+      tls_seconds_(context.tls_seconds),
       longest_stall_(std::min(context.timeout_seconds / 3, kLongestStallSeconds)),
       events_(::epoll_create1(EPOLL_CLOEXEC)),
       source_(source_for(context, settings_)),
@@ -335,7 +336,14 @@ bool TcpEndpoint::read(Peer& peer, Stream& stream) {
     refuse(peer, error);
   }
   if (peer.in.is_full()) watch(peer);
+  count_tls_time(stream);
   return moved;
+}
+
+// Order of memory: the sum publishes no data, and needs no order.
+void TcpEndpoint::count_tls_time(Stream& stream) noexcept {
+  if (!stream.is_encrypted() || !tls_seconds_) return;
+  tls_seconds_->fetch_add(Seconds(stream.take_tls_time()).count(), std::memory_order_relaxed);
 }
 
 /// The peer is out of reach, or has sent bytes that no rank sends, or for which there is no memory. The calls will only
@@ -371,6 +379,7 @@ bool TcpEndpoint::flush(Peer& peer) {
   for (std::size_t idle = 0; idle < count;) {
     Stream& stream = *peer.streams[peer.turn++ % count];
     const bool wrote = !stream.is_blocked() && stream.write(peer.out, batch);
+    count_tls_time(stream);
     moved |= wrote;
     idle = wrote ? 0 : idle + 1;
   }

@@ -72,6 +72,7 @@ class TcpEndpoint final : public Endpoint {
   bool serve_events();
   bool serve(Peer& peer, Stream& stream, std::uint32_t events);
   bool read(Peer& peer, Stream& stream);
+  void count_tls_time(Stream& stream) noexcept;
   bool end(Peer& peer, Stream& stream);
   void refuse(Peer& peer, const std::exception& error);
   void check_stalls();
@@ -86,7 +87,8 @@ class TcpEndpoint final : public Endpoint {
 
   int rank_;
   Settings settings_;
-  Seconds longest_stall_;  ///< The source hears of longer stalls.
+  std::shared_ptr<std::atomic<double>> tls_seconds_;  ///< may be null
+  Seconds longest_stall_;                             ///< The source hears of longer stalls.
   /// A longer stall loses the peer. Empty if the calls' timeout comes as soon.
   std::optional<Seconds> fatal_stall_;
   Clock::time_point next_stall_check_{};

@@ -14,10 +14,12 @@ namespace {
 constexpr std::uint64_t kMagic = 0x7063746D'61736F67;  // "gosamtcp"
 constexpr std::uint32_t kHelloIndices = 64;
 
-Acceptor listen_in(const PortRange& ports, int size) {
+Acceptor listen_in(const PortRange& ports, const EndpointContext& context, const std::vector<std::string>& devices) {
   // The limit is above the number of connections that all peers make at once.
-  const Acceptor::Limits limits{64 + 16 * static_cast<std::size_t>(std::min(size, 64)), sizeof(RankHandshakes::Hello)};
-  return {listen_on_one_of(ports), limits};
+  const Acceptor::Limits limits{64 + 16 * static_cast<std::size_t>(std::min(context.size, 64)),
+                                sizeof(RankHandshakes::Hello)};
+  const Binding binding = context.any_other_host ? Binding::to_devices(devices) : Binding::to_loopback();
+  return {listen_on_one_of(ports, binding), limits};
 }
 
 /// Keeps the addresses that one of the network devices has.
@@ -35,11 +37,11 @@ void keep_addresses_of(const std::vector<std::string>& devices, std::vector<Sock
 
 }  // namespace
 
-Fd listen_on_one_of(const PortRange& ports) {
+Port listen_on_one_of(const PortRange& ports, const Binding& binding) {
   const std::uint32_t count = ports.second - ports.first + 1U;
   const std::uint64_t begin = random_token() % count;  // Ranks that start together do not all try the same ports.
   for (std::uint32_t i = 0; i < count; ++i) {
-    Fd listener = listen_on(static_cast<std::uint16_t>(ports.first + (begin + i) % count));
+    Port listener = Port::open(static_cast<std::uint16_t>(ports.first + (begin + i) % count), binding);
     if (listener.valid()) return listener;
     if (errno != EADDRINUSE && errno != EACCES) break;
   }
@@ -60,12 +62,13 @@ void expect_addresses(const Contact& contact, const std::vector<std::string>& de
 
 Handshakes::Handshakes(const EndpointContext& context, const PortRange& ports, const std::vector<std::string>& devices)
     : rank_(context.rank),
-      acceptor_(listen_in(ports, context.size)),
+      acceptor_(listen_in(ports, context, devices)),
       self_(contact_on(devices, acceptor_.port())),
-      ranks_(acceptor_, self_.token, context.secret, context.timeout_seconds),
+      ranks_(acceptor_, self_.token, context.secret, context.timeout_seconds, context.tls),
       answer_(random_token()),
       peers_(static_cast<std::size_t>(context.size)) {
   expect_addresses(self_, devices);
+  std::erase_if(self_.addresses, [this](const auto& each) { return !acceptor_.listener().binding().includes(each); });
 }
 
 std::vector<std::byte> Handshakes::address() const {

@@ -6,8 +6,8 @@
 
 namespace gossamer::tcp {
 
-/// Listens on all interfaces. Throws `system` if no port is free.
-Fd listen_on_one_of(const PortRange& ports);
+/// Throws `system` if no port is free.
+Port listen_on_one_of(const PortRange& ports, const Binding& binding);
 /// Returns how peers reach `port` by the addresses of `devices`, or by all addresses if there are no devices.
 Contact contact_on(const std::vector<std::string>& devices, std::uint16_t port);
 /// Throws `argument` if there are devices, and `contact` has no address of them.

@@ -49,6 +49,7 @@ class Stream {
   [[nodiscard]] int fd() const noexcept { return socket().get(); }
   [[nodiscard]] const Fd& socket() const noexcept { return bytes_.socket(); }
   [[nodiscard]] bool is_encrypted() const noexcept { return bytes_.is_encrypted(); }
+  Clock::duration take_tls_time() noexcept { return bytes_.take_tls_time(); }
   /// The system took less than there was; it reports when it takes more, and unblock() is due.
   [[nodiscard]] bool is_blocked() const noexcept { return blocked_; }
   void unblock() noexcept { blocked_ = false; }

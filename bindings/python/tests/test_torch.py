@@ -18,6 +18,7 @@ PARAMETERS_WORKER = (Path(__file__).parent / "parameters_worker.py").read_text()
 STATE_WORKER = (Path(__file__).parent / "state_worker.py").read_text()
 FEATURES_WORKER = (Path(__file__).parent / "features_worker.py").read_text()
 BACKEND_WORKER = (Path(__file__).parent / "backend_worker.py").read_text()
+PEERS_WORKER = (Path(__file__).parent / "peers_worker.py").read_text()
 OUTER_WORKER = (Path(__file__).parent / "outer_worker.py").read_text()
 CODECS = {"powersgd:rank=2": 7, "int8": 3, "topk:ratio=0.05": 5}  # with the least factor in bytes
 CASES = ["float64", "unused", "accumulate", "fork"]
@@ -153,6 +154,31 @@ class Reconfigure(unittest.TestCase):
             self.assertEqual(said(ended[rank]), {"supported": True, "error": True, "taken": 5, **right})
 
 
+class Peers(unittest.TestCase):
+    def test_nothing_of_theirs_is_unpickled(self) -> None:
+        for backend in "gloo", "gossamer":
+            for ended in run_processes(3, PEERS_WORKER, [backend]):
+                self.assertEqual(ended.returncode, 0, ended.stderr)
+
+    def test_a_group_without_a_backend_for_the_host_gets_tensors_on_its_device(self) -> None:
+        program = """
+import types, torch
+from gossamer._core.process_groups import Blobs
+class Sent(Exception):
+    pass
+def allgather(rooms, mine):
+    raise Sent(*{each.device.type for each in [*rooms[0], *mine]})
+for kinds in ["meta"], ["meta", "cpu"]:
+    group = types.SimpleNamespace(_device_types=list(map(torch.device, kinds)), size=lambda: 2, allgather=allgather)
+    try:
+        Blobs(group).allgather(b"blob")
+    except Sent as sent:
+        print(*sent.args)
+"""
+        ended = run_processes(1, program)[0]
+        self.assertEqual(ended.stdout.split(), ["meta", "cpu"], ended.stderr)
+
+
 class Backend(unittest.TestCase):
     def test_takes_most_reductions_and_leaves_the_rest_to_gloo(self) -> None:
         self.check(3)
@@ -168,6 +194,33 @@ class Backend(unittest.TestCase):
             self.assertEqual((found.pop("taken"), found.pop("left")), (24, 12))
             self.assertGreaterEqual(len(found), 12)
             self.assertEqual([name for name, right in found.items() if not right], [])
+
+    def test_the_store_gets_nothing_of_the_start(self) -> None:
+        """A FileStore keeps all that has ever been set. Gloo's addresses are there, under Gloo's prefix."""
+        program = """
+import datetime, json, os, re, sys, torch, torch.distributed as dist, gossamer.torch
+from gossamer._core import groups
+sent, members = [], groups._members
+def noting(group):
+    rank, size, allgather = members(group)
+    return rank, size, lambda mine: sent.append(mine) or allgather(mine)
+groups._members = noting
+dist.init_process_group("gossamer", f"file://{sys.argv[1]}", rank=int(os.environ["RANK"]), world_size=2)
+if hasattr(dist, "set_timeout"):
+    dist.set_timeout(datetime.timedelta(seconds=77))
+with torch.inference_mode():
+    dist.all_reduce(torch.ones(1))
+dist.all_reduce(torch.ones(1), group=dist.new_group())
+stored = open(sys.argv[1], "rb").read()
+telling = [each for each in sent if len(set(each)) > 8]
+found = [each for each in telling if each in stored or each.hex().encode() in stored]
+print(json.dumps([bool(telling), len(found), len(re.findall(rb"gossamer/+[0-9]", stored))]))
+dist.barrier()
+"""
+        with tempfile.TemporaryDirectory() as folder:
+            for ended in run_processes(2, program, [f"{folder}/store"]):
+                self.assertEqual(ended.returncode, 0, ended.stderr)
+                self.assertEqual(said(ended), [True, 0, 0])
 
     def test_a_monitored_barrier_takes_a_timeout_of_zero(self) -> None:
         program = """

@@ -76,6 +76,17 @@ std::string advice_on_codec(const Report& report, const Config& config) {
                   config.codec == "identity" ? ". Give the tensors the codec identity." : ". Take codec=identity.");
 }
 
+/// On a slow link the cipher works while the bytes before are on their way, and takes a small part of the waiting.
+std::string advice_on_encryption(const Report& report) {
+  constexpr double kOfWaiting = 0.25;
+  constexpr double kNoticeable = 0.05;  // of the time
+  const Cost& recent = report.recent;
+  const double seconds = std::min(recent.tls_seconds, recent.waiting_seconds);
+  if (seconds <= kOfWaiting * recent.waiting_seconds || seconds <= kNoticeable * recent.seconds) return "";
+  return with_cure(report, sentence("encryption takes ", percent_text(seconds / recent.seconds), " of the time."),
+                   "if you trust everybody on this network, take encrypt=off");
+}
+
 /// The network causes only the waits that all ranks have. They are for bytes, or else for round trips.
 std::string advice_on_network(const Report& report, const Config& config) {
   constexpr double kMuch = 0.25;
@@ -127,6 +138,7 @@ std::vector<std::string> advice_on(const Report& report, const Config& config) {
   const std::string on_codec = advice_on_codec(report, config);
   const std::string on_bytes = on_codec.empty() ? advice_on_network(report, config) : on_codec;
   if (!on_bytes.empty()) advice.push_back(on_bytes);
+  if (std::string on_tls = advice_on_encryption(report); !on_tls.empty()) advice.push_back(std::move(on_tls));
   return advice;
 }
 

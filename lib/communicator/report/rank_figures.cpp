@@ -16,6 +16,7 @@ Cost cost_of(const Reading& growth) {
           .exchanges = growth.exchanges,
           .waiting_seconds = growth.unseen_waits > 0 ? busy - codec : std::min(growth.blocked, busy - codec),
           .codec_seconds = codec,
+          .tls_seconds = growth.tls,
           .bytes_sent = std::accumulate(growth.bytes_sent.begin(), growth.bytes_sent.end(), 0.0),
           .dense_bytes = growth.dense_bytes,
           .plain_dense_bytes = growth.plain_dense_bytes,

@@ -15,6 +15,7 @@ struct Cost {
   double exchanges = 0;        ///< See Reading.
   double waiting_seconds = 0;  ///< The program was blocked, and no codec worked.
   double codec_seconds = 0;
+  double tls_seconds = 0;  ///< This rank has encrypted or decrypted.
   double bytes_sent = 0;
   double dense_bytes = 0;
   double plain_dense_bytes = 0;  ///< See Reading, as for the next field.

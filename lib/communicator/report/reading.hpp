@@ -25,6 +25,7 @@ struct Reading {
   double blocked = 0;       ///< See TimeBlocked.
   double in_calls = 0;      ///< See TimeInCalls.
   double unseen_waits = 0;  ///< See Observations.
+  double tls = 0;           ///< See Bootstrap::tls_seconds.
 
   // The TensorTable counts the next fields.
   double steps = 0;      ///< A step begins with the first call on a tensor that has had a call in the step before.
@@ -37,8 +38,8 @@ struct Reading {
 
   friend Reading operator-(Reading later, const Reading& earlier) noexcept {
     for (const auto field : {&Reading::seconds, &Reading::blocked, &Reading::in_calls, &Reading::unseen_waits,
-                             &Reading::steps, &Reading::exchanges, &Reading::codec, &Reading::dense_bytes,
-                             &Reading::plain_dense_bytes, &Reading::plain_bytes_sent}) {
+                             &Reading::tls, &Reading::steps, &Reading::exchanges, &Reading::codec,
+                             &Reading::dense_bytes, &Reading::plain_dense_bytes, &Reading::plain_bytes_sent}) {
       later.*field -= earlier.*field;
     }
     for (std::size_t cargo = 0; cargo < kCargoes; ++cargo) later.bytes_sent[cargo] -= earlier.bytes_sent[cargo];

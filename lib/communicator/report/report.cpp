@@ -21,9 +21,9 @@ double mean_of(All all, const Figure& figure) {
 
 Cost mean_cost(All all, Cost RankFigures::*stretch) {
   Cost mean;
-  for (const auto field :
-       {&Cost::seconds, &Cost::steps, &Cost::exchanges, &Cost::waiting_seconds, &Cost::codec_seconds, &Cost::bytes_sent,
-        &Cost::dense_bytes, &Cost::plain_dense_bytes, &Cost::plain_bytes_sent, &Cost::unseen_waits}) {
+  for (const auto field : {&Cost::seconds, &Cost::steps, &Cost::exchanges, &Cost::waiting_seconds, &Cost::codec_seconds,
+                           &Cost::tls_seconds, &Cost::bytes_sent, &Cost::dense_bytes, &Cost::plain_dense_bytes,
+                           &Cost::plain_bytes_sent, &Cost::unseen_waits}) {
     mean.*field = mean_of(all, [&](const RankFigures& of) { return of.*stretch.*field; });
   }
   return mean;

@@ -13,7 +13,7 @@ namespace {
 
 /// No later view reads the file again.
 Config with_secret(Config config) {
-  config.secret = read_secret(config.secret_file);
+  config.secret = stored_secret(config.secret_file);
   return config;
 }
 
@@ -26,6 +26,7 @@ Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const Jo
       attendance_(std::move(attendance)),
       options_{.seeds = group::Seeds(config.meet, job.family, attendance_->number(), job.port),
                .identity = identity_for(training_.config),
+               .binding = binding_for(config, {}),
                .interface = config.interface,
                .patience_seconds = config.patience_seconds,
                .timeout_seconds = config.timeout_seconds,
@@ -114,6 +115,7 @@ void Steps::rejoin() {
   const bool can_follow = !has_overflowed && (newcomer == nullptr || newcomer->can_follow());
   become_left(Error(Status::peer, "the others go on without this process"));
   options_.identity = identity_for(training_.config);  // The device of interface= may have a new address.
+  options_.binding = binding_for(training_.config, {});
   become_joining(Newcomer(std::make_unique<group::NodeThread>(options_), training_, can_follow));
   node()->with([&](LocalNode& next) { next.introduce(known); });
   node()->search_again(log_of(-1));

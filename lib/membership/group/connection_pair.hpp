@@ -71,8 +71,6 @@ class ConnectionPair {
   [[nodiscard]] const std::optional<Contact>& contact() const noexcept { return contact_; }
   /// The attempts to call the other process; null unless they are under way.
   [[nodiscard]] OutgoingHandshake* call() noexcept { return handshake_ ? &*handshake_ : nullptr; }
-  /// See OutgoingHandshake::refusal().
-  [[nodiscard]] std::string refusal() const { return handshake_ ? handshake_->refusal() : ""; }
   /// Of the two ends of a working pair, exactly one dials first. That end has called the other with success.
   [[nodiscard]] bool dials_first() const noexcept { return has_dialled_ && (!was_called_ || self_.id < other_); }
   /// Where this process can dial data connections; empty if nowhere.

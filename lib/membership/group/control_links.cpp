@@ -18,19 +18,19 @@ constexpr std::chrono::microseconds kPauseForEachMember{31'250};
 
 }  // namespace
 
-ControlLinks::ControlLinks(Identity self, Fd listener, std::string_view interface, double patience_seconds)
+ControlLinks::ControlLinks(Identity self, Port listener, std::string_view interface, double patience_seconds)
     : self_(std::move(self)),
       handshakes_(self_, std::move(listener)),
       preferred_device_(interface),
       suspicion_(patience_seconds) {
-  self_.contact = Contact::of_listener(handshakes_.port(), interface);
+  self_.contact = Contact::of_listener(handshakes_.port(), interface, handshakes_.binding());
   self_.data_contact.port = handshakes_.port();
   self_.patience = Seconds(patience_seconds);
 }
 
 void ControlLinks::prefer_device(std::string_view device) {
   if (device.empty() || std::exchange(preferred_device_, device) == device) return;
-  self_.contact.addresses = Contact::of_listener(handshakes_.port(), device).addresses;
+  self_.contact.addresses = Contact::of_listener(handshakes_.port(), device, handshakes_.binding()).addresses;
   self_.contact.add_outer_address(outer_address_);
 }
 

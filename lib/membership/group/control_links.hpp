@@ -24,7 +24,7 @@ class ControlLinks {
   };
 
   /// `self` lacks only its contact. `interface`: see Contact::of_listener().
-  ControlLinks(Identity self, Fd listener, std::string_view interface, double patience_seconds);
+  ControlLinks(Identity self, Port listener, std::string_view interface, double patience_seconds);
 
   [[nodiscard]] const Identity& self() const noexcept { return self_; }
   /// Lets others try the addresses of this network device first.

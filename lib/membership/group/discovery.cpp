@@ -38,7 +38,7 @@ std::map<std::uint64_t, Discovery::Members> Discovery::groups_seen() const {
 
 bool Discovery::is_wanted(const Sighting& member) {
   const Affiliation& theirs = member.affiliation;
-  if (refusing_.contains(theirs.group) || (attendance_.has_finished(theirs.group) && !is_last_look_)) return false;
+  if (attendance_.has_finished(theirs.group) && !is_last_look_) return false;
   if (!is_rank_ || job_.is_named || options_.seeds.is_chosen() || theirs.has_run(job_.run)) return true;
   remark_ = sentence("; the group at ", member.address.text(),
                      " is of another run: to join it, start this process as its founders were started, or with meet=");
@@ -56,7 +56,7 @@ std::vector<Discovery::Members> Discovery::candidates() {
   return groups;
 }
 
-/// What a process says at its port is believed only when a control link to it works: then it has proved the secret.
+/// A group counts only when a control link to one of its members works.
 Discovery::Answer Discovery::approach(const Members& members) {
   node_.with([&](LocalNode& node) {
     for (const Sighting& each : members) node.links().to(each.id).connections().prefer(each.address);
@@ -68,10 +68,6 @@ Discovery::Answer Discovery::approach(const Members& members) {
       const ControlLink& link = node.links().to(each.id);
       const bool is_member = link.reach() == Reach::alive && link.liveness().last_heartbeat().is_member;
       if (link.can_send()) answer = std::max(answer, is_member ? Answer::member : Answer::one_way);
-      if (answer == Answer::none && !link.connections().refusal().empty()) {
-        answer = Answer::refusal;
-        refusal_ = link.connections().refusal();
-      }
       is_settled &= link.reach().has_value();
     }
     return answer == Answer::member || is_settled;
@@ -85,11 +81,6 @@ Discovery::Outcome Discovery::choose() {
   for (const Members& members : candidates()) {
     const Answer answer = approach(members);
     if (answer == Answer::member) reached.push_back(members.front());
-    if (answer == Answer::refusal) {
-      // Whoever lacks the secret must not keep those who have it from starting.
-      if (!options_.identity.secret.is_set()) fail(Status::mismatch, refusal_);
-      refusing_.insert(members.front().affiliation.group);
-    }
     if (answer == Answer::one_way) unreached_ = members.front().address.text();
   }
   if (!unreached_.empty()) return Outcome::no_link;
@@ -172,7 +163,7 @@ bool Discovery::has_found_group() {
 bool Discovery::finds_group_at_last() {
   is_last_look_ = true;
   if (has_found_ || look()) return true;
-  if (!refusal_.empty()) fail(Status::mismatch, "the other ranks have not come, and ", refusal_);
+  if (!refusal_.empty()) remark_ += "; " + refusal_;
   return false;
 }
 

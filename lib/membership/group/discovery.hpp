@@ -1,7 +1,6 @@
 #pragma once
 
 #include <map>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -18,9 +17,10 @@ namespace gossamer::group {
 ///   said where it belongs, by job= or meet=.
 /// - A group that the program has finished with comes last. A single rank waits for the end of such a group.
 /// - A process that could join several groups joins none.
+/// - A rank passes over groups with another secret: whoever lacks the secret must not keep a job from starting.
 ///
 /// Functions block. Those that find a group leave the node affiliated with it, and with a control link to a member. All
-/// throw `mismatch` for several groups, and for a group whose secret this process lacks.
+/// throw `mismatch` for several groups, and if a process that cannot found a group meets only other secrets.
 class Discovery {
  public:
   /// All arguments but `log` must outlive the discovery.
@@ -53,7 +53,7 @@ class Discovery {
  private:
   using Members = std::vector<Sighting>;  // of one group
   /// Of a group to this process's control links. `one_way`: a member has taken the call, and not called back.
-  enum class Answer { none, refusal, one_way, member };
+  enum class Answer { none, one_way, member };
   enum class Outcome { found, no_group, no_link };
 
   void survey();
@@ -74,7 +74,6 @@ class Discovery {
   bool is_rank_ = true;
   bool is_last_look_ = false;
   bool has_found_ = false;
-  std::set<std::uint64_t> refusing_;  // groups
   std::string refusal_;
   std::string unreached_;  // the address of a member to which no control link has come about
   std::string remark_;

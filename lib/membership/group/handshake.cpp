@@ -7,7 +7,7 @@
 namespace gossamer::group {
 namespace {
 
-constexpr std::uint64_t kVersion = 22;  // It covers all that processes of a group say to each other.
+constexpr std::uint64_t kVersion = 23;  // It covers all that processes of a group say to each other.
 constexpr std::size_t kLongestFrame = 1024;
 
 enum Kind : std::uint32_t {
@@ -16,28 +16,28 @@ enum Kind : std::uint32_t {
   welcome = 103,
   start_tls = 104,
   card = 105,
-  full_packet = 106
+  full_packet = 106,
+  answer = 107
 };
 
 using ContactBlob = std::array<std::byte, Contact::kBlobBytes>;
 
 /// A challenge begins with this in all versions.
 struct ChallengeHead {
-  std::uint64_t job;
+  NodeId id;
   std::uint64_t version;
-
-  bool operator==(const ChallengeHead&) const = default;
 };
 struct Challenge {
   ChallengeHead head;
-  NodeId id;
-  std::uint64_t has_secret;
-  Affiliation affiliation;
+  std::uint64_t group;  // It is 0 unless the callee is a member.
+  std::uint32_t has_secret;
+  std::uint32_t sees_public_end;
 };
 struct Hello {
+  std::uint64_t job;
   // The challenge travels in the clear. By these two fields a callee sees whether the caller has really meant that
   // callee.
-  ChallengeHead head;
+  std::uint64_t version;
   NodeId callee;
   NodeId id;
   std::uint64_t ends;  // This is hash_of_ends() as the caller sees them.
@@ -51,6 +51,10 @@ struct Welcome {
   ContactBlob contact;
   ContactBlob data_contact;
 };
+struct AnswerToQuestion {
+  NodeId id;
+  Affiliation affiliation;
+};
 
 ContactBlob blob_of(const Contact& contact) {
   return ByteReader(contact.blob()).get<ContactBlob>();
@@ -61,13 +65,14 @@ std::uint64_t hash_of_ends(const FrameStream& stream) {
   return fnv1a(ends.data(), ends.size());
 }
 
-/// A data connection may go in the clear, and must not give the token away.
+/// Only control links get the token. A data connection may go in the clear, and a question to any process.
 ContactBlob contact_for(const Identity& self, Purpose purpose) {
-  return blob_of(purpose == Purpose::data ? Contact() : self.contact);
+  return blob_of(purpose == Purpose::data || purpose == Purpose::question ? Contact() : self.contact);
 }
 
-bool needs_tls(const Identity& self, Purpose purpose) noexcept {
-  return self.secret.is_set() && (purpose != Purpose::data || self.encrypts_data);
+bool needs_tls(const Identity& self, Purpose purpose, bool is_public) noexcept {
+  const TlsUse use = purpose == Purpose::data ? self.tls_of_data : TlsUse::always;
+  return self.secret.is_set() && (use == TlsUse::always || (use == TlsUse::if_public && is_public));
 }
 
 /// Throws `corrupt` for any other frame.
@@ -81,22 +86,26 @@ Content content_of(const Frame& frame, Kind kind) {
 
 // ---- The side that listens -----------------------------------------------------------------------------------------
 
-IncomingHandshakes::IncomingHandshakes(const Identity& self, Fd listener)
+IncomingHandshakes::IncomingHandshakes(const Identity& self, Port listener)
     : self_(self),
       acceptor_(
           std::move(listener),
           {.connections = kMostMembers + 64, .frame_bytes = kJumboFrameBytes, .rest = std::chrono::milliseconds(100)}) {
+  for (const Fd& socket : acceptor_.listener().sockets()) guards_.emplace_back(socket.get());
 }
 
 std::vector<ProvenConnection> IncomingHandshakes::step(const std::vector<int>& ready, Welcomes is_welcome) {
   std::vector<ProvenConnection> proven;
   const auto handshake = [&](Acceptor::Connection& caller) { return is_settled(caller, is_welcome, proven); };
   acceptor_.serve(handshake);
-  if (!std::ranges::binary_search(ready, acceptor_.fd())) return proven;
+  const auto has_caller = [&](const Fd& socket) { return std::ranges::binary_search(ready, socket.get()); };
+  if (std::ranges::none_of(acceptor_.listener().sockets(), has_caller)) return proven;
   acceptor_.accept(handshake, [this](Acceptor::Connection& caller) {
-    const Affiliation shown = self_.is_member ? self_.affiliation : Affiliation();
-    caller.stream.send(challenge,
-                       bytes_in(Challenge{{self_.job, kVersion}, self_.id, self_.secret.is_set() ? 1U : 0U, shown}));
+    const Challenge asked{{self_.id, kVersion},
+                          self_.is_member ? self_.affiliation.group : 0,
+                          self_.secret.is_set() ? 1U : 0U,
+                          has_public_end(caller.stream.socket()) ? 1U : 0U};
+    caller.stream.send(challenge, bytes_in(asked));
   });
   return proven;
 }
@@ -116,9 +125,14 @@ bool IncomingHandshakes::is_settled(Acceptor::Connection& caller, Welcomes is_we
       return is_settled(caller, is_welcome, proven);
     }
     const auto said = content_of<Hello>(*frame, hello);
-    if (said.head != ChallengeHead{self_.job, kVersion} || said.callee != self_.id) return true;
-    if (said.id == 0 || said.id == self_.id || said.purpose > Purpose::data) return true;
-    if (needs_tls(self_, said.purpose) && !caller.stream.is_encrypted()) return true;
+    if (said.job != self_.job || said.version != kVersion || said.callee != self_.id) return true;
+    if (said.id == 0 || said.id == self_.id || said.purpose > Purpose::question) return true;
+    FrameStream& stream = caller.stream;
+    if (!stream.is_encrypted() && needs_tls(self_, said.purpose, has_public_end(stream.socket()))) return true;
+    if (said.purpose == Purpose::question) {
+      if (self_.is_member) stream.send(answer, bytes_in(AnswerToQuestion{self_.id, self_.affiliation}));
+      return true;
+    }
     const bool needs_token = self_.has_fixed_ranks || said.purpose == Purpose::data;
     if ((needs_token && said.token != self_.contact.token) || !is_welcome(said.id, said.purpose)) return true;
     const Contact data_contact = Contact::from_blob(said.data_contact);
@@ -139,10 +153,11 @@ OutgoingHandshake::OutgoingHandshake(const Identity& self, NodeId wanted, std::v
                                      Purpose purpose, std::uint64_t token)
     : self_(self),
       wanted_(wanted),
-      purpose_(purpose),
+      purpose_(wanted == 0 ? Purpose::question : purpose),
       token_(token),
       connector_(std::move(addresses), kLongestFrame, [this](Connector::Attempt& attempt, const Frame& frame) {
-        return attempt.has_replied ? take_welcome(attempt, frame) : take_challenge(attempt, frame);
+        if (!attempt.has_replied) return take_challenge(attempt, frame);
+        return wanted_ == 0 ? take_answer(attempt, frame) : take_welcome(attempt, frame);
       }) {}
 
 /// Founders would take an attempt that is given up for a loss, which they do not survive. The callee of a data
@@ -206,34 +221,34 @@ bool OutgoingHandshake::has_said_hello() const noexcept {
 Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attempt, const Frame& frame) {
   const SocketAddress& address = connector_.address_of(attempt);
   const auto head = content_of<ChallengeHead>(frame, challenge);
-  if (head.job != self_.job) return Progress::failed;
+  if (wanted_ != 0 && head.id != wanted_) return Progress::failed;
   if (head.version != kVersion) {
-    refusal_ = sentence("the process of this job at ", address.text(), " runs another Gossamer");
+    refusal_ = sentence("the process at ", address.text(), " runs another Gossamer");
     return Progress::failed;
   }
   const auto asked = content_of<Challenge>(frame, challenge);
-  if (wanted_ == 0) {
-    if (asked.id != 0) seen_ = {asked.id, address, asked.affiliation};
-    if (self_.is_member && asked.affiliation.group == 0) {
+  if (wanted_ == 0 && (asked.group == 0 || asked.group == self_.affiliation.group)) {  // No question is needed.
+    if (head.id != 0) seen_ = {head.id, address, asked.group == 0 ? Affiliation() : self_.affiliation};
+    if (self_.is_member && asked.group == 0) {
       attempt.stream.send(card, bytes_in(self_.contact.port));
       attempt.stream.disconnect();  // A reset might destroy the card on its way.
     }
     return Progress::failed;
   }
-  // A second hello would take the place of the first at the other side.
-  if (asked.id != wanted_ || has_said_hello()) return Progress::failed;
+  if (has_said_hello()) return Progress::failed;  // A second hello would take the place of the first at the other side.
   if ((asked.has_secret != 0) != self_.secret.is_set()) {
-    refusal_ = sentence("the process of this job at ", address.text(),
-                        secrets_differ(self_.secret.is_set(), asked.has_secret != 0));
+    refusal_ =
+        sentence("the process at ", address.text(), secrets_differ(self_.secret.is_set(), asked.has_secret != 0));
     return Progress::failed;
   }
   pad(attempt.stream);
-  if (needs_tls(self_, purpose_)) {
+  if (needs_tls(self_, purpose_, asked.sees_public_end != 0 || has_public_end(attempt.stream.socket()))) {
     attempt.stream.send(start_tls, {});
     attempt.stream.encrypt(self_.secret, TlsRole::client);
   }
-  const Hello said{head,
-                   wanted_,
+  const Hello said{self_.job,
+                   kVersion,
+                   head.id,
                    self_.id,
                    hash_of_ends(attempt.stream),
                    purpose_,
@@ -243,6 +258,12 @@ Connector::Progress OutgoingHandshake::take_challenge(Connector::Attempt& attemp
   attempt.has_replied = true;
   attempt.stream.send(hello, bytes_in(said));
   return Progress::none;
+}
+
+Connector::Progress OutgoingHandshake::take_answer(const Connector::Attempt& attempt, const Frame& frame) {
+  const auto said = content_of<AnswerToQuestion>(frame, answer);
+  if (said.id != 0) seen_ = {said.id, connector_.address_of(attempt), said.affiliation};
+  return Progress::failed;  // The connection has no further use.
 }
 
 Connector::Progress OutgoingHandshake::take_welcome(const Connector::Attempt& attempt, const Frame& frame) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <list>
 #include <optional>
 #include <string>
 #include <vector>
@@ -14,7 +15,8 @@
 
 /// By this handshake two processes of a job come to know each other. The one that listens speaks first, so that nothing
 /// is ever sent to other programs. It sends a challenge, the caller answers by a hello, and a welcome follows. With a
-/// Secret the hello and all later frames go by TLS. No function blocks.
+/// Secret the hello and all later frames go by TLS. Any caller gets the challenge, so that frame tells nothing of the
+/// job: it has only random numbers. No function blocks.
 namespace gossamer::group {
 
 /// An affiliation says which group of a job a process is in, or wants to join.
@@ -34,7 +36,7 @@ struct Identity {
   Contact
       data_contact;  ///< Data connections must use these addresses. Without any they go the way of the control link.
   Secret secret;
-  bool encrypts_data = true;  ///< Under encrypt=off data connections do without the secret.
+  TlsUse tls_of_data = TlsUse::always;
   /// The process is a rank of one communicator, as under on_failure=continue. Callers must know its contact's token.
   bool has_fixed_ranks = false;
   Affiliation affiliation;
@@ -51,7 +53,8 @@ struct Identity {
   [[nodiscard]] bool is_lenient() const noexcept { return !is_member && !has_begun_steps; }
 };
 
-/// A process of this job describes itself so to any caller. It has proved nothing.
+/// A process that listens at a seed. If it is a member, it has proved to be of this job, or has shown the caller's own
+/// group.
 struct Sighting {
   NodeId id = 0;
   SocketAddress address;
@@ -63,6 +66,7 @@ enum class Purpose : std::uint64_t {
   link,      ///< The caller sends on this half of a ControlLink.
   way_back,  ///< The side that listens sends, since that side cannot connect to the caller.
   data,      ///< The connection goes to the transport.
+  question,  ///< The caller only wants a member's affiliation.
 };
 
 /// Both sides of this connection have proved who they are. The id and the contact are those of the other side.
@@ -79,9 +83,10 @@ struct ProvenConnection {
 class IncomingHandshakes {
  public:
   /// `self` must outlive this object.
-  IncomingHandshakes(const Identity& self, Fd listener);
+  IncomingHandshakes(const Identity& self, Port listener);
 
   [[nodiscard]] std::uint16_t port() const { return acceptor_.port(); }
+  [[nodiscard]] const Binding& binding() const noexcept { return acceptor_.listener().binding(); }
   using Welcomes = FunctionRef<bool(NodeId, Purpose)>;
   /// Continues all handshakes, and returns those that have succeeded. ControlLink::write() describes `ready`. A caller
   /// is turned away unless it `is_welcome`.
@@ -96,7 +101,7 @@ class IncomingHandshakes {
 
   const Identity& self_;
   Acceptor acceptor_;
-  ClosedInChildren guard_{acceptor_.fd()};
+  std::list<ClosedInChildren> guards_;
   std::vector<SocketAddress> cards_;
   bool has_warned_ = false;  // Callers try again and again.
 };
@@ -127,7 +132,7 @@ class OutgoingHandshake {
   [[nodiscard]] bool has_no_route() noexcept;
   /// See Connector::report().
   [[nodiscard]] std::string report() const { return connector_.report(); }
-  /// Says why a process of this job and this one do not take each other. It is empty if that has not happened.
+  /// Says why the other process and this one do not take each other. It is empty if that has not happened.
   [[nodiscard]] const std::string& refusal() const noexcept {
     return refusal_.empty() ? connector_.refusal() : refusal_;
   }
@@ -140,6 +145,7 @@ class OutgoingHandshake {
   void give_up_stalled();
   void pad(FrameStream& stream) const;
   Progress take_challenge(Connector::Attempt& attempt, const Frame& frame);
+  Progress take_answer(const Connector::Attempt& attempt, const Frame& frame);
   Progress take_welcome(const Connector::Attempt& attempt, const Frame& frame);
 
   const Identity& self_;

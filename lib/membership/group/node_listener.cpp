@@ -16,7 +16,7 @@ Identity with_new_id(Identity self) {
 
 }  // namespace
 
-NodeListener::NodeListener(Identity self, Fd listener, std::string_view interface, double patience_seconds)
+NodeListener::NodeListener(Identity self, Port listener, std::string_view interface, double patience_seconds)
     : links_(std::in_place, with_new_id(std::move(self)), std::move(listener), interface, patience_seconds),
       streams_(links_->data().pool()),
       thread_(start_thread("for heartbeats", [this] { run(); })) {}

@@ -24,7 +24,7 @@ class NodeListener {
   };
 
   /// Draws a new id. See ControlLinks for the arguments. Throws `system`.
-  NodeListener(Identity self, Fd listener, std::string_view interface, double patience_seconds);
+  NodeListener(Identity self, Port listener, std::string_view interface, double patience_seconds);
   ~NodeListener() { close(); }
   NodeListener(NodeListener&&) = delete;
 

@@ -94,7 +94,7 @@ std::shared_ptr<NodeListener> open_listener(const NodeThread::Options& options) 
   make_room_for_files(1, "a member of a group", 4 * kMostMembers);
   Identity self = options.identity;
   self.job = options.seeds.job();
-  return std::make_shared<NodeListener>(std::move(self), options.seeds.listen(), options.interface,
+  return std::make_shared<NodeListener>(std::move(self), options.seeds.listen(options.binding), options.interface,
                                         options.patience_seconds);
 }
 

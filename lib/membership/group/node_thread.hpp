@@ -26,6 +26,7 @@ class NodeThread {
   struct Options {
     Seeds seeds;
     Identity identity;  ///< It lacks the job and the id.
+    Binding binding;
     std::string interface;
     double patience_seconds;
     double timeout_seconds;

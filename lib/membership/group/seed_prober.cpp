@@ -51,7 +51,8 @@ std::vector<Sighting> SeedProber::step(Clock::time_point now) {
     const std::optional<Sighting>& seen = call.handshake.seen();
     if (seen && !call.is_of_card) residents_[address] = seen->id;
     if (seen && seen->affiliation.group != 0 && seen->id != self_.id) found.push_back(*seen);
-    const bool is_over = seen || call.handshake.has_failed() || now - call.since > kLongestCall;
+    const Seconds longest = call.handshake.has_said_hello() ? Seconds(Connector::kHandshakeSeconds) : kLongestCall;
+    const bool is_over = seen || call.handshake.has_failed() || now - call.since > longest;
     each = is_over ? calls_.erase(each) : std::next(each);
   }
   for (const Sighting& member : found) {

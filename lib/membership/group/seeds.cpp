@@ -1,14 +1,16 @@
 #include "lib/membership/group/seeds.hpp"
 
+#include <fcntl.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <filesystem>
-#include <fstream>
 #include <random>
 #include <sstream>
 
 #include "base/descriptors.hpp"
 #include "base/error.hpp"
+#include "base/host_name.hpp"
 #include "base/token.hpp"
 #include "lib/bootstrap/job.hpp"
 #include "lib/bootstrap/short_text.hpp"
@@ -22,6 +24,7 @@ constexpr std::string_view kSeparators = ", \t\r\n";
 constexpr std::string_view kMembersMark = ", written by Gossamer";  // ends each line that members write
 constexpr int kFirstDerivedPort = 20000;  // below those that Linux hands out, and PyTorch's 29400 and 29500
 constexpr int kDerivedPorts = 8000;
+constexpr std::size_t kHostsAtOnce = 32;  // The name service is asked for so many.
 
 /// Also true of an empty text.
 bool is_written_by_members(const std::string& text) {
@@ -155,12 +158,27 @@ std::vector<Seeds::Host> Seeds::hosts() const {
   return all;
 }
 
-Fd Seeds::listen() const {
+/// Of a long list only the names that begin with this host's are looked up, as "node7-ib" on node7.
+std::vector<SocketAddress> Seeds::addresses_that_may_be_own() const {
+  const std::vector<Host> all = hosts();
+  const std::string own = host_name().substr(0, host_name().find('.'));
+  std::vector<SocketAddress> addresses;
+  for (const Host& host : all) {
+    int unknown = 0;
+    const bool asks = all.size() <= kHostsAtOnce || host.name.starts_with(own);
+    const std::vector<SocketAddress> found = asks ? resolve(host.name, 0, unknown) : numeric_address(host.name);
+    addresses.insert(addresses.end(), found.begin(), found.end());
+  }
+  return addresses;
+}
+
+Port Seeds::listen(Binding binding) const {
+  if (is_fixed_ && !binding.is_to_all()) binding.widen(addresses_that_may_be_own());
   for (int port = port_; port < port_ + kPorts && port <= UINT16_MAX; ++port) {
     if (port == rendezvous_port_) continue;
-    if (Fd listener = listen_on(static_cast<std::uint16_t>(port)); listener.valid()) return listener;
+    if (Port listener = Port::open(static_cast<std::uint16_t>(port), binding); listener.valid()) return listener;
   }
-  Fd listener = listen_on(0);
+  Port listener = Port::open(0, binding);
   if (!listener.valid()) fail(Status::system, "cannot listen for members: ", errno_text(errno));
   return listener;
 }
@@ -175,7 +193,6 @@ std::string Seeds::trouble_with(const std::string& host) const {
 }
 
 Seeds::Found Seeds::look_up() const {
-  constexpr std::size_t kHostsAtOnce = 32;
   constexpr std::size_t kFewestOfName = 2;
   std::vector<Host> some = hosts();
   keep_some(some, kHostsAtOnce);
@@ -206,19 +223,21 @@ void Seeds::publish(std::span<const Contact> members) const {
   std::error_code unknown;
   const std::string target = std::filesystem::weakly_canonical(file_, unknown);  // A symbolic link stays one.
   const std::string file = unknown ? file_ : target;
-  const std::string draft = sentence(file, ".", random_token());
-  reserve_standard_descriptors();
-  std::ofstream out(draft);
+  std::string text;
   for (const Contact& member : members) {
     for (const SocketAddress& address : member.candidates(member.addresses.empty())) {
-      out << address.text() << " # " << printable(member.host) << kMembersMark << "\n";
+      text += sentence(address.text(), " # ", printable(member.host), kMembersMark, "\n");
       if (member.addresses.empty()) break;  // One loopback address will do.
     }
   }
-  out.close();
-  if (out && std::rename(draft.c_str(), file.c_str()) == 0) return;
+  std::string draft = file + ".XXXXXX";
+  reserve_standard_descriptors();
+  const Fd out(mkostemp(draft.data(), O_CLOEXEC));  // It has the mode 0600.
+  const bool is_written =
+      out.valid() && ::write(out.get(), text.data(), text.size()) == std::ssize(text) && fsync(out.get()) == 0;
+  if (is_written && std::rename(draft.c_str(), file.c_str()) == 0) return;
   const std::string why = errno_text(errno);
-  std::remove(draft.c_str());
+  if (out.valid()) std::remove(draft.c_str());
   fail(Status::system, words_, " cannot be written: ", why);
 }
 

@@ -24,8 +24,9 @@ class Seeds {
 
   /// The same for all processes of a group, whenever and by whom they are started.
   [[nodiscard]] std::uint64_t job() const noexcept { return job_; }
-  /// Listens where newcomers look; if all those ports are taken, on any. Throws `system`.
-  [[nodiscard]] Fd listen() const;
+  /// Listens where newcomers look; if all those ports are taken, on any. The port also takes calls at those seeds that
+  /// are addresses of this host. Throws `system`. May block in the name service, unless the binding is to all.
+  [[nodiscard]] Port listen(Binding binding = {}) const;
   struct Found {
     /// These are the addresses of each place where a member may listen; of very many hosts some, at random.
     std::vector<std::vector<SocketAddress>> addresses;
@@ -50,6 +51,7 @@ class Seeds {
   };
   [[nodiscard]] std::string text_of_file() const;
   [[nodiscard]] std::vector<Host> hosts() const;
+  [[nodiscard]] std::vector<SocketAddress> addresses_that_may_be_own() const;
   [[nodiscard]] std::string trouble_with(const std::string& host) const;
 
   std::uint64_t job_;

@@ -22,8 +22,13 @@ std::string meet_under_torchrun(int rank, std::uint16_t port) {
 /// Ranks 0 and 1 meet on the first free one of these ports.
 std::string meet_on(const std::vector<std::uint16_t>& ports, int rank, const JobName& job = {7, "job 7"},
                     double timeout_seconds = 20) {
-  const Rendezvous rendezvous{
-      .rank = rank, .size = 2, .job = job, .address = "127.0.0.1", .ports = ports, .timeout_seconds = timeout_seconds};
+  const Rendezvous rendezvous{.rank = rank,
+                              .size = 2,
+                              .job = job,
+                              .address = "127.0.0.1",
+                              .ports = ports,
+                              .timeout_seconds = timeout_seconds,
+                              .secret = Secret({}, Secret::Origin::given)};
   const Log log(rank, LogLevel::warn);
   return exchange_twice(rank == 0 ? *root_rendezvous(rendezvous, log) : *member_rendezvous(rendezvous, log), 10);
 }

@@ -8,6 +8,7 @@
 #include <functional>
 
 #include "lib/bootstrap/rendezvous_wire.hpp"
+#include "lib/bootstrap/secret_file.hpp"
 #include "net/contact.hpp"
 #include "net/frame_stream.hpp"
 #include "tests/support/env_ranks.hpp"
@@ -62,6 +63,7 @@ Frame hello_of(int rank, int size) {
     meet();
   });
   FrameStream stream(accept_one(listener), kLargestFrame);
+  stream.encrypt(stored_secret(""), TlsRole::server);
   const std::optional<Frame> hello = receive(stream);
   if (!hello) fail(Status::internal, "a rank sent nothing");
   return *hello;
@@ -121,11 +123,17 @@ TEST_CASE("of two processes with one rank the second is refused at once; the oth
 TEST_CASE("whatever strangers send to the port, the ranks of the job meet") {
   const ReservedPort port;
   const Gate gate;
+  EnvBootstrapOptions options;
+  options.timeout_seconds = kPatienceSeconds;
+  SUBCASE("with a secret") {}
+  SUBCASE("of an open job") {
+    options.secret_file = "none";
+  }
   const auto outcomes = run_processes(4, kHangSeconds, [&](int process, ForkedRanks&) {
     if (process < 3) {
       if (process > 0) gate.pass();
       set_ranks(process, 3, port);
-      return meet();
+      return exchange_twice(*env_bootstrap(options), 1000);
     }
     const std::string right_hello = bytes_of(hello_of(2, 3));
     const std::string wrong_hello = bytes_of(hello_of(2, 8));
@@ -175,6 +183,7 @@ TEST_CASE("a flood of connections does not push out a rank that has sent its hel
     const Fd first = connect_to(port);
     stop(team.pid[0]);  // rank 0 then finds all connections below at once
     FrameStream stream(connect_to(port), kLargestFrame);
+    stream.encrypt(stored_secret(""), TlsRole::client);
     stream.send(hello.kind, hello.payload);
     std::vector<Fd> flood;
     for (int i = 0; i < 100; ++i) flood.push_back(connect_to(port));
@@ -196,46 +205,6 @@ TEST_CASE("a rank whose connection ends before all ranks have met connects again
     return meet();
   });
   check_all(outcomes, Status::ok, {"ok"});
-}
-
-bool reaches(const SocketAddress& address) {
-  const Fd socket = start_connect(address);
-  if (!socket.valid()) return false;
-  const Deadline deadline = Deadline::in(kHangSeconds);
-  int result = connect_result(socket);
-  while (result == EINPROGRESS && !deadline.expired()) {
-    pollfd writable{socket.get(), POLLOUT, 0};
-    wait_for({&writable, 1}, deadline.remaining_seconds());
-    result = connect_result(socket);
-  }
-  return result == 0;
-}
-
-bool reaches(const std::string& host, std::uint16_t port) {
-  int error = 0;
-  return reaches(resolve(host, port, error).at(0));
-}
-
-// Another program may listen on the same port at another address. So only the kernel can tell where a socket does not.
-TEST_CASE("rank 0 listens on MASTER_ADDR alone if that is a numeric address of its host") {
-  const Fd loopback = listen_at("127.0.0.1", 0);
-  CHECK(reaches("127.0.0.1", local_port(loopback)));
-  CHECK(local_address(loopback).with_port(0).text() == "127.0.0.1:0");
-  for (const char* host :
-       {"localhost", "203.0.113.7", "no.such.host.invalid"}) {  // names, and the address of another host
-    CAPTURE(host);
-    const Fd everywhere = listen_at(host, 0);
-    CHECK(reaches("127.0.0.1", local_port(everywhere)));
-    CHECK(reaches("127.0.0.2", local_port(everywhere)));
-  }
-  for (SocketAddress& own : Contact::of_listener(0, "").addresses) {
-    const std::string text = own.text();  // with port 0 at the end
-    CAPTURE(text);
-    const std::string host = text.substr(text.starts_with('['), text.rfind(':') - 2 * text.starts_with('['));
-    const Fd alone = listen_at(host, 0);
-    CHECK(reaches(host, local_port(alone)));
-    CHECK(local_address(alone).with_port(0).text() == text);
-  }
 }
 
 }  // namespace

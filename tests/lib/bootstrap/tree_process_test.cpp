@@ -66,7 +66,7 @@ std::vector<std::byte> await(FrameStream& stream, wire::Kind kind) {
 
 Secret secret_of(const char* text) {
   text == nullptr ? unsetenv("GOSSAMER_SECRET") : setenv("GOSSAMER_SECRET", text, 1);
-  return read_secret("");
+  return given_secret("");
 }
 
 wire::Invitation invitation_to(std::uint16_t port, std::uint64_t token) {
@@ -81,7 +81,8 @@ std::string attempt(const char* parents_secret, const char* childs_secret, std::
   Rendezvous child = tree_rendezvous(2, 3, 1);
   parent.secret = secret_of(parents_secret);
   child.secret = secret_of(childs_secret);
-  RendezvousBranch branch(parent, 7);
+  const Fd root = listen_at(SocketAddress::loopback());
+  RendezvousBranch branch(parent, 7, reach(local_port(root)));
   RendezvousChildren children(parent);
   const Fd silent = reach(branch.port());
   const Fd chatty = reach(branch.port());
@@ -309,7 +310,7 @@ TEST_CASE("a parent takes a child only with its token and its secret, whatever s
 }
 
 TEST_CASE("a child refuses a parent that does not speak TLS") {
-  const Fd listener = listen_at("127.0.0.1", 0);
+  const Fd listener = listen_at(SocketAddress::loopback());
   const auto outcomes = run_processes(2, kHangSeconds, [&](int process, ForkedRanks&) -> std::string {
     secret_of(kSecret);
     if (process == 0) {

@@ -114,18 +114,22 @@ void become_nobody() {
   if (setuid(65534) != 0) fail(Status::system, "cannot be user 65534");
 }
 
-TEST_CASE("jobs of different users are different, unless the users have named them alike") {
+TEST_CASE("jobs of users who share a secret are different, unless the users have named them alike") {
   if (getuid() != 0) return test::skip("only root can change its user");
-  check_refused(meet_beside([](int rank, std::uint16_t port) { return meet_as("", rank, port); },
-                            [](std::uint16_t port) {
+  const auto meet_as_user = [](const char* job, int rank, std::uint16_t port) {
+    setenv("GOSSAMER_SECRET", "known to both of the users", 1);
+    return meet_as(job, rank, port);
+  };
+  check_refused(meet_beside([&](int rank, std::uint16_t port) { return meet_as_user("", rank, port); },
+                            [&](std::uint16_t port) {
                               become_nobody();
-                              return meet_as("", 1, port);
+                              return meet_as_user("", 1, port);
                             }),
                 {"of user 0 ", "of user 65534 "});
   const ReservedPort port;
   const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks&) {
     if (rank == 1) become_nobody();
-    return meet_as("melt", rank, port);
+    return meet_as_user("melt", rank, port);
   });
   check_all(outcomes, Status::ok, {"ok"});
 }

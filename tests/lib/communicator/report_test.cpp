@@ -9,6 +9,7 @@
 #include <set>
 
 #include "base/host_name.hpp"
+#include "lib/communicator/report/advice.hpp"
 #include "tests/support/warnings.hpp"
 #include "tests/support/world.hpp"
 #include "tools/simulate/world.hpp"
@@ -255,6 +256,19 @@ TEST_CASE("the report has the latency, and advises no codec against it") {
   REQUIRE(far.report["advice"].size() == 1);
   CHECK(has(far.text, "round trips of 200 ms"));
   CHECK(has(far.text, "Take outer steps."));
+}
+
+TEST_CASE("the report names encrypt=off only where encryption limits the job") {
+  const auto advice = [](double waiting_seconds, double tls_seconds) {
+    Report report;
+    report.recent = {.seconds = 10, .waiting_seconds = waiting_seconds, .tls_seconds = tls_seconds};
+    return advice_on(report, Config::parse(""));
+  };
+  REQUIRE(advice(8, 3).size() == 1);
+  CHECK(has(advice(8, 3).front(), "encryption takes 30 % of the time"));
+  CHECK(has(advice(8, 3).front(), "take encrypt=off"));
+  CHECK(advice(8, 0.5).empty());  // A slow link limits this job.
+  CHECK(advice(0.1, 3).empty());  // Computing hides the calls.
 }
 
 TEST_CASE("advice on a slow link can be followed, and then shortens the wait") {

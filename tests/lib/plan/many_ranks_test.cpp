@@ -193,7 +193,8 @@ TEST_CASE("many ranks tell all others little but their host's name and addresses
   constexpr int kRanks = 65;
   // Each rank makes room only for its own connections, but these ranks share the limit of one process.
   make_room_for_files(std::size_t{32} * kRanks, "this test");
-  const std::size_t of_host = Contact::of_listener(0, "").short_blob().size();
+  const std::size_t of_host = Contact::of_listener(0, "", Binding::to_loopback()).short_blob().size();
+  constexpr std::size_t kSecretBytes = 16;
   ThreadGroup group(kRanks, 300);
   run_ranks(
       kRanks,
@@ -204,7 +205,8 @@ TEST_CASE("many ranks tell all others little but their host's name and addresses
         ok(goss_comm_create(&bootstrap, "transport=tcp node=off timeout=300 progress=polling", &made),
            "goss_comm_create");
         const CommHandle comm(made);
-        expect(counted.bytes <= of_host + 80, counted.bytes, " bytes, of which ", of_host, " tell of the host");
+        expect(counted.bytes <= of_host + kSecretBytes + 80, counted.bytes, " bytes, of which ", of_host,
+               " tell of the host");
         expect_sum({rank, kRanks, made, group}, nullptr, 1009);
       },
       400);

@@ -31,8 +31,8 @@ bool says(const FailedCall& failure, std::string_view words) {
 Run::Run(std::uint64_t seed)
     : plan_(seed),
       timeline_(~seed),
-      config_(sentence("on_failure=shrink transport=tcp log=debug job=run meet=10.0.0.[1-", plan_.hosts,
-                       "]:29600 timeout=", seconds_of(Plan::kTimeout), " ", plan_.job.keys)) {
+      config_(sentence("on_failure=shrink transport=tcp secret_file=none log=debug job=run meet=10.0.0.[1-",
+                       plan_.hosts, "]:29600 timeout=", seconds_of(Plan::kTimeout), " ", plan_.job.keys)) {
   network_.buffer_bytes = plan_.buffer_bytes;
 }
 

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Callable, Optional
 
 from .._core.communicator import Comm
 from .._core.errors import Error, Status
+from .._core.process_groups import Blobs
 
 if TYPE_CHECKING:
     import torch
@@ -30,7 +31,7 @@ _BROADCAST_BYTES = 1 << 26  # small tensors travel together, since each broadcas
 # ---- The same beginning ----------------------------------------------------------------------------------------------
 
 
-def gather_json(comm: Comm, value: Any) -> list[Any]:
+def gather_json(comm: Comm | Blobs, value: Any) -> list[Any]:
     """Collective. The values of all ranks, by rank. Numbers of NumPy and of frameworks arrive as Python's."""
     mine = json.dumps(value, default=lambda number: number.tolist() if hasattr(number, "tolist") else int(number))
     return [json.loads(each) for each in comm.allgather(mine.encode())]
@@ -89,6 +90,13 @@ def bytes_of(tensor: Any) -> bytearray:
     if copy:
         torch.frombuffer(copy, dtype=values.dtype).copy_(values)
     return copy
+
+
+def from_bytes(blob: bytes | memoryview, dtype: torch.dtype) -> torch.Tensor:
+    """The inverse of `bytes_of`, in one dimension."""
+    import torch
+
+    return torch.frombuffer(bytearray(blob), dtype=dtype) if blob else torch.empty(0, dtype=dtype, device="cpu")
 
 
 # ---- Checksums that a compiled step can compute: floats, which ranks compare with a tolerance ------------------------
@@ -198,7 +206,7 @@ def fingerprint(tensor: torch.Tensor, length: int = 1 << 20) -> int:
     return int(total)
 
 
-def _with_fingerprints(tensors: Mapping[str, torch.Tensor]) -> dict[str, list[Any]]:
+def with_fingerprints(tensors: Mapping[str, torch.Tensor]) -> dict[str, list[Any]]:
     marks = fingerprints(tensors.values())
     return {name: [form_of(each), mark] for (name, each), mark in zip(tensors.items(), marks)}
 
@@ -241,7 +249,7 @@ def share_tensors(comm: Comm, tensors: Mapping[str, torch.Tensor], root: int, ta
     if comm.size == 1:
         return False
     shown = tensors if takes or comm.rank == root else {}
-    everybodys = gather_json(comm, _with_fingerprints(shown))
+    everybodys = gather_json(comm, with_fingerprints(shown))
     roots = everybodys[root]
 
     def lacks(rank: int, name: str) -> bool:
@@ -272,7 +280,7 @@ def average_tensors(comm: Comm, tensors: Mapping[str, torch.Tensor]) -> bool:
     if comm.size == 1:
         return False
     floats = {name: real(each) for name, each in tensors.items() if each.is_floating_point() or each.is_complex()}
-    everybodys = gather_json(comm, _with_fingerprints(floats))
+    everybodys = gather_json(comm, with_fingerprints(floats))
     has_changed = False
     for name in everybodys[0]:
         forms, marks = zip(*(each.get(name, [None, None]) for each in everybodys))

@@ -14,6 +14,7 @@ from .config import says
 from .errors import refuse
 from .library import AllGather, Bootstrap
 from .mpi import allgather_by_mpi
+from .process_groups import Blobs
 
 #: An mpi4py communicator, a torch process group, or (rank, size, allgather): `allgather(blob)` returns the blobs of all
 #: ranks, in their order. None: the ranks meet by the process group that torch.distributed has of all ranks, if the
@@ -42,17 +43,9 @@ def _members(group: Any) -> tuple[int, int, Callable[[bytes], list[bytes]]]:
         return group
     if hasattr(group, "Get_rank") and hasattr(group, "Allgather"):
         return group.Get_rank(), group.Get_size(), functools.partial(allgather_by_mpi, group)
-    if hasattr(group, "Get_rank") and hasattr(group, "allgather"):
-        return group.Get_rank(), group.Get_size(), group.allgather
     dist = sys.modules.get("torch.distributed")
     if dist is not None and isinstance(group, dist.ProcessGroup):
-
-        def allgather(mine: bytes) -> list[bytes]:
-            blobs: list[Any] = [None] * dist.get_world_size(group)
-            dist.all_gather_object(blobs, mine, group=group)
-            return blobs
-
-        return dist.get_rank(group), dist.get_world_size(group), allgather
+        return dist.get_rank(group), dist.get_world_size(group), Blobs(group).allgather_alike
     refuse(
         f"group is {type(group).__name__}: pass an mpi4py communicator, a torch process group, or "
         "(rank, size, allgather)"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 import warnings
 from collections.abc import Mapping, Sequence
@@ -11,8 +12,9 @@ import torch
 import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
-from .._checks.replicas import has_values, is_sharded, real
+from .._checks.replicas import gather_json, has_values, is_sharded, real
 from .._core.groups import ALONE
+from .._core.process_groups import Blobs
 from .._training.rules import Rule
 from .selection import shared_among
 
@@ -80,11 +82,10 @@ class Island:
             each.reshard()
 
     def hand_round(self, news: Any) -> Any:
-        """Collective among the replicas. Returns the `news` of the first replica."""
-        box = [news]
+        """Collective among the replicas. Returns the `news` of the first replica, which travel as JSON."""
         for group in self._replicas:
-            dist.broadcast_object_list(box, dist.get_global_rank(group, 0), group)
-        return box[0]
+            news = json.loads(Blobs(group).of_first_rank(json.dumps(news).encode()))
+        return news
 
     def hand_weights_round(self, names: Sequence[str] | None) -> None:
         """Collective among the replicas. names: of parameters. None stands for all parameters and buffers."""
@@ -118,8 +119,7 @@ class Island:
         self._ranks *= mesh.size()
 
     def _ranks_with_same_shard(self) -> Any:
-        shards: list[Any] = [None] * dist.get_world_size()
-        dist.all_gather_object(shards, self.shard if self.exchanges else None)
+        shards = gather_json(Blobs(), self.shard if self.exchanges else None)
         ranks_of = {one: [rank for rank, other in enumerate(shards) if other == one] for one in shards}
         ranks_of.pop(None, None)
         if len({name.rpartition(" ")[2] for name in ranks_of}) > 1:

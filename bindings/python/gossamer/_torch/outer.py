@@ -251,7 +251,7 @@ class Outer(Closing):
         return not self._island.is_parallel or torch.distributed.get_rank() == 0
 
     def _on_device(self) -> contextlib.AbstractContextManager[Any]:
-        """NCCL sends Python's objects by the current device."""
+        """A process group of NCCL sends our bytes by the current device."""
         return on_device(device_of(self._island.module.parameters()))
 
     def __getstate__(self) -> NoReturn:

@@ -12,7 +12,7 @@ import torch
 
 from .._core.communicator import Comm, can_reduce, codec_for
 from .._core.errors import Error, Status, TimeoutError, refuse
-from .._core.groups import Group
+from .._core.process_groups import Blobs
 from .._training.shard_pool import ShardPool
 from .finisher import Finisher, ends_within
 
@@ -93,9 +93,10 @@ class _Sums:
     taken = 0  #: calls that this library made
     left = 0  #: calls of the same kinds that Gloo made
 
-    def _connect(self, group: Group, timeout: timedelta) -> None:
+    def _connect(self, timeout: timedelta) -> None:
+        """The ranks meet by Gloo. Their messages have the job's secret, and anybody can read PyTorch's store."""
+        group = self._gloo.rank(), self._gloo.size(), Blobs(self._gloo).allgather_alike
         self._comm = Comm(f"timeout={min(timeout.total_seconds(), 1e6)} nonfinite=pass device=host", group)
-        self._group = group
         self._timeout = self._timeout_of_comm = timeout
         self._codec = os.environ.get("GOSSAMER_CODEC", "identity")
         self._finisher = Finisher()
@@ -104,7 +105,7 @@ class _Sums:
     def _take_call(self) -> None:
         if self._timeout != self._timeout_of_comm:
             _Sums.shutdown(self)
-            self._connect(self._group, self._timeout)
+            self._connect(self._timeout)
         self.taken += 1
 
     def set_timeout(self, timeout: timedelta) -> None:
@@ -307,19 +308,7 @@ class ProcessGroup(_Sums, _Base):  # type: ignore[misc]
         self._gloo = c10d.ProcessGroupGloo(c10d.PrefixStore("gloo", store), rank, size, timeout=timeout)
         if _GROUP_OF_GLOO:
             self._register_backend(torch.device("cpu"), c10d.ProcessGroup.BackendType.GLOO, self._gloo)
-        blobs = c10d.PrefixStore("gossamer", store)
-        rounds = iter(range(1 << 30))
-
-        def allgather(mine: bytes) -> list[bytes]:
-            number = next(rounds)
-            blobs.set(f"{number}.{rank}", mine.hex())
-            keys = [f"{number}.{other}" for other in range(size)]
-            if self._timeout != timeout:  # the store does not know of set_timeout
-                blobs.wait(keys, self._timeout)
-            return [bytes.fromhex(blobs.get(key).decode()) for key in keys]
-
-        self._timeout = timeout
-        self._connect((rank, size, allgather), timeout)
+        self._connect(timeout)
 
     @property
     def supports_splitting(self) -> bool:
@@ -353,14 +342,7 @@ class ReconfigurableGroup(_Sums, c10d.ProcessGroup):  # type: ignore[misc]
             former.is_behind_barrier = True
         work = self._gloo.reconfigure(options)
         work.wait()
-
-        def allgather(mine: bytes) -> list[bytes]:
-            blob = torch.tensor(list(mine), dtype=torch.uint8, device="cpu")
-            blobs = [torch.empty_like(blob) for _ in range(self._gloo.size())]
-            self._gloo.allgather([blobs], [blob]).wait()
-            return [bytes(each.tolist()) for each in blobs]
-
-        self._connect((self._gloo.rank(), self._gloo.size(), allgather), self._timeout)
+        self._connect(self._timeout)
         self._is_connected = True
         return work
 

@@ -6,14 +6,16 @@ from __future__ import annotations
 import contextlib
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Optional
+from typing import Optional
 
 import torch
 import torch.distributed as dist
 
-from .._checks.replicas import fingerprints, form_of, has_plain_memory
+from .._checks.replicas import gather_json, has_plain_memory, with_fingerprints
+from .._core.process_groups import Blobs
 from .._torch.islands import unwrapped
 from .._torch.selection import Tensors, shared_among
+from .._torch.trees import pack, unpack
 
 
 class LocalLayers:
@@ -26,7 +28,7 @@ class LocalLayers:
     @contextlib.contextmanager
     def kept(self) -> Iterator[None]:
         """Around a broadcast of the module."""
-        own = _copies(self.tensors())
+        own = {name: each.detach().to("cpu", copy=True) for name, each in self.tensors().items()}
         yield
         self._write(own)
 
@@ -65,27 +67,18 @@ def gather(own: Tensors, *, saves: bool) -> list[Tensors]:
     """Collective. Ranks that save a checkpoint get the tensors of all ranks, by rank. Other ranks get an empty list.
     Tensors that all ranks have alike, such as a frozen base, are left out: the trainer's own checkpoint is right for
     these."""
-    rank, size = _place()
+    size = _place()[1]
     if size == 1:
         return [{}] if saves else []
-    marks = {name: (form_of(each), mark) for (name, each), mark in zip(own.items(), fingerprints(own.values()))}
-    everybodys: list[Any] = [None] * size
-    dist.all_gather_object(everybodys, (saves, marks))
-    differing = [name for name in own if any(theirs.get(name) != marks[name] for _, theirs in everybodys)]
-    copies = _copies({name: own[name] for name in differing})
-    gathered: list[Any] = [None] * size if saves else []
-    for saver in (each for each in range(size) if everybodys[each][0]):
-        dist.gather_object(copies, gathered if rank == saver else None, saver)
-    return gathered
+    ranks, marks = Blobs(), with_fingerprints(own)
+    savers, everybodys = zip(*gather_json(ranks, [saves, marks]))
+    mine = pack({name: own[name] for name in own if any(theirs.get(name) != marks[name] for theirs in everybodys)})
+    return [unpack(blob) for root in range(size) if savers[root] for blob in ranks.gather(mine, root)]
 
 
 def own_among(saved: Sequence[Tensors]) -> Tensors:
     """This rank's part of what `gather` has returned, perhaps on fewer ranks."""
     return saved[_place()[0] % len(saved)]
-
-
-def _copies(tensors: Tensors) -> Tensors:
-    return {name: each.detach().to("cpu", copy=True) for name, each in tensors.items()}
 
 
 def _place() -> tuple[int, int]:

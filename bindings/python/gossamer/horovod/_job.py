@@ -14,6 +14,7 @@ from typing import Any, Callable, NamedTuple, Optional, Union
 
 from .._checks.call_order import RollCall, answer_all, watch
 from .._core.communicator import Comm
+from .._core.config import final_word, says
 from .._core.errors import Error, refuse
 from .._core.groups import RANK_VARIABLES, Group
 from ._calls import Call, Calls
@@ -85,7 +86,7 @@ class ProcessSet:
         dropped = [number for number, each in self._connections.items() if each.user() is None]
         for number in sorted(set.intersection(*map(set, self._meet("DistributedOptimizer()", dropped)))):
             self._connections.pop(number).comm.close()
-        comm = Comm(config, self.group())
+        comm = Comm(_with_secret_of(self._own_calls().comm, config), self.group())
         self._connections_made += 1
         self._connections[self._connections_made] = _Connection(comm, weakref.ref(user))
         return comm
@@ -259,7 +260,7 @@ def add_process_set(process_set: Union[ProcessSet, Iterable[int]]) -> ProcessSet
 
         try:
             members = new.ranks.index(world.rank), len(new.ranks), allgather
-            return Comm(f"{TIMEOUT} nonfinite=pass device=host", members)
+            return Comm(_with_secret_of(world, f"{TIMEOUT} nonfinite=pass device=host"), members)
         finally:
             world.allgather(b"")
 
@@ -307,6 +308,12 @@ def broadcast_object(
         "broadcast_object", name, f"from rank {root_rank}", lambda comm: comm.allgather(mine)
     ).wait()
     return obj if rank() == root_rank else pickle.loads(blobs[root])
+
+
+def _with_secret_of(parent: Comm, config: str) -> str:
+    """For ranks that meet through `parent`. If those drew a secret, their data would be more open than the parent's."""
+    file = parent.config_value("secret_file")
+    return config if not file or says(config, "secret_file") else f"{config} {final_word('secret_file', file)}"
 
 
 def _pickled(obj: Any) -> bytes:

@@ -7,10 +7,11 @@ from typing import Any, Callable, NoReturn, Optional, Union
 
 import keras
 
+from .._checks.replicas import gather_json
 from .._core.errors import refuse
 from ..keras import MeanMetrics, SameStart
 from ..keras._optimizer import is_averaged, optimizers_of
-from ._job import allgather_object, rank, size
+from ._job import global_process_set, rank, size
 from ._missing import lacks
 
 
@@ -31,7 +32,7 @@ class MetricAverageCallback(MeanMetrics):
     def _gather(self, mine: dict[str, float]) -> list[dict[str, float]]:
         if any(map(is_averaged, optimizers_of(self.model).values())):
             return super()._gather(mine)
-        return allgather_object(mine, "MetricAverageCallback")
+        return global_process_set.post("MetricAverageCallback", None, "", lambda comm: gather_json(comm, mine)).wait()
 
 
 class LearningRateScheduleCallback(keras.callbacks.Callback):

@@ -9,13 +9,13 @@ from typing import Any, Callable, Optional
 
 import torch
 
-from .._checks.replicas import bytes_of
+from .._checks.replicas import bytes_of, from_bytes
 from .._core.communicator import Comm, can_reduce, codec_for, even_rows
 from .._core.errors import Error, refuse
 from ._calls import Call
 from ._compression import codec_of
 from ._job import Average, Max, Min, ProcessSet, Product, Sum, global_process_set, op_of, rank
-from ._torch_sparse import from_bytes, reduce_sparse
+from ._torch_sparse import reduce_sparse
 
 __all__ = [
     "allgather", "allgather_async", "allreduce", "allreduce_", "allreduce_async", "allreduce_async_", "broadcast",

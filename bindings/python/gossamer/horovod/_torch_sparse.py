@@ -4,13 +4,8 @@ from __future__ import annotations
 
 import torch
 
-from .._checks.replicas import bytes_of
+from .._checks.replicas import bytes_of, from_bytes
 from .._core.communicator import Comm
-
-
-def from_bytes(blob: bytes, dtype: torch.dtype) -> torch.Tensor:
-    """The inverse of `bytes_of`, in one dimension."""
-    return torch.frombuffer(bytearray(blob), dtype=dtype) if blob else torch.empty(0, dtype=dtype, device="cpu")
 
 
 def without_entries(like: torch.Tensor, sparse_dims: int) -> torch.Tensor:

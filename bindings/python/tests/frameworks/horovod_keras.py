@@ -8,6 +8,7 @@ import numpy
 
 import gossamer.horovod.keras as hvd
 from tests.frameworks.keras_fit import fit, flat, network
+from tests.pickles import no_unpickling
 
 
 class Script(unittest.TestCase):
@@ -42,7 +43,8 @@ class Script(unittest.TestCase):
     def test_one_rank_loads_a_model_and_a_plain_optimiser_averages_metrics(self):
         model = network()
         model.compile("sgd", "mse", jit_compile=False)
-        losses = fit(model, [hvd.callbacks.MetricAverageCallback()], count=16)["loss"]
+        with no_unpickling():
+            losses = fit(model, [hvd.callbacks.MetricAverageCallback()], count=16)["loss"]
         if hvd.rank() == 0:
             with tempfile.TemporaryDirectory() as folder:
                 model.save(f"{folder}/model.keras")

@@ -15,6 +15,7 @@ from torch import nn
 
 import gossamer.horovod.torch as hvd
 from gossamer.horovod.torch.mpi_ops import Sum, allreduce_async_, synchronize
+from tests.pickles import no_unpickling
 
 hvd.init()
 RANK, SIZE = hvd.rank(), hvd.size()
@@ -335,6 +336,32 @@ class Optimizer(unittest.TestCase):
             self.assertTrue(group["lr"] is rate)
             self.assertEqual((float(rate), group["eps"]), (1, 0.5))
             self.assertTrue(same_on_all(state[each]["exp_avg"] for each in model.parameters()))
+
+    def test_the_state_is_broadcast_without_pickles(self):
+        def state_of(rank):
+            return {
+                "momentum_buffer": values(rank, (2, 3, 4, 5)).to(memory_format=torch.channels_last),
+                "sparse": values(rank, (4, 3)).to_sparse(),
+                "past": collections.deque([values(rank, shape) for shape in SHAPES], 7),
+                "facts": [(rank, math.inf, None), torch.Size([rank, 2]), torch.bfloat16],
+            }
+
+        weights = nn.Parameter(torch.zeros(2, 3, 4, 5))
+        optimizer = torch.optim.SGD([{"params": [weights], "schedule": max if RANK == 1 else min}], lr=1 + RANK)
+        optimizer.load_state_dict = mock.Mock()  # PyTorch's own method would cast the parts.
+        if RANK == 1:
+            optimizer.state[weights] = state_of(RANK)
+        with no_unpickling(), warnings.catch_warnings():
+            warnings.filterwarnings("error", "gossamer")
+            hvd.broadcast_optimizer_state(optimizer, root_rank=1)
+        if RANK != 1:
+            (saved,), wanted = optimizer.load_state_dict.call_args.args, state_of(1)
+            got, group = saved["state"][0], saved["param_groups"][0]
+            self.assertEqual((group["lr"], group["schedule"]), (2, min))
+            self.assertEqual(repr(got.pop("facts")), repr(wanted.pop("facts")))
+            self.assertEqual(got["momentum_buffer"].stride(), wanted["momentum_buffer"].stride())
+            self.assertEqual(got["past"].maxlen, 7)
+            torch.testing.assert_close(got, wanted, rtol=0, atol=0)
 
     def test_changes_that_pytorch_does_not_count_are_errors_on_all_ranks(self):
         def by_scaler(model, optimizer):

@@ -43,7 +43,7 @@ Places places_of(const std::string& meet) {
 }
 
 std::string key_of(const std::string& text) {
-  const Secret secret = read_secret(File(text).path);
+  const Secret secret = given_secret(File(text).path);
   std::string hex;
   for (const std::byte each : secret.key()) {
     for (const int shift : {4, 0}) hex += "0123456789abcdef"[std::to_integer<int>(each) >> shift & 15];
@@ -96,7 +96,7 @@ TEST_CASE("members write all their addresses, through a symbolic link") {
 TEST_CASE("members leave the port of the rendezvous to rank 0") {
   const test::ReservedPort port(Seeds::kPorts);
   const Seeds seeds(sentence("127.0.0.1:", port.number()), 1, 0, port);
-  CHECK(local_port(seeds.listen()) != port);
+  CHECK(seeds.listen().number() != port);
   for (const auto& place : seeds.addresses()) CHECK(place.front().text() != sentence("127.0.0.1:", port.number()));
 }
 
@@ -136,7 +136,7 @@ TEST_CASE("members rewrite a file of their own, and only read a list that the us
 
 TEST_CASE("members listen on the port that the user's list names") {
   const test::ReservedPort port(Seeds::kPorts);
-  CHECK(local_port(Seeds(File(sentence("127.0.0.1:", port.number(), "\n")).path, 1).listen()) == port);
+  CHECK(Seeds(File(sentence("127.0.0.1:", port.number(), "\n")).path, 1).listen().number() == port);
 }
 
 TEST_CASE("a search says that a file is missing, or that a name has no address") {
@@ -173,8 +173,8 @@ TEST_CASE("a secret comes from a pipe, also for a second communicator") {
   REQUIRE(pipe(ends.data()) == 0);
   const Fd reading(ends[0]);
   REQUIRE(write(Fd(ends[1]).get(), "sixteen letters!\n", 17) == 17);
-  const Secret::Key expected = secret_from("sixteen letters!").key();
-  for (int time = 0; time < 2; ++time) CHECK(read_secret(sentence("/dev/fd/", ends[0])).key() == expected);
+  const Secret::Key expected = Secret(key_from("sixteen letters!"), Secret::Origin::given).key();
+  for (int time = 0; time < 2; ++time) CHECK(given_secret(sentence("/dev/fd/", ends[0])).key() == expected);
 }
 
 TEST_CASE("an empty variable does not take the program's secret away") {
@@ -188,20 +188,20 @@ TEST_CASE("an empty variable does not take the program's secret away") {
 TEST_CASE("a group may read a secret only in a file of root, as Kubernetes provides it") {
   const File file("sixteen letters!", 0440);
   if (getuid() == 0) {
-    CHECK(read_secret(file.path).is_set());
+    CHECK(given_secret(file.path).is_set());
     REQUIRE(chown(file.path.c_str(), 1000, 1000) == 0);
   } else {
     test::skip("only root can write a file of root");
   }
-  CHECK_THROWS_WITH(read_secret(file.path), Contains("GOSSAMER_SECRET"));
+  CHECK_THROWS_WITH(given_secret(file.path), Contains("GOSSAMER_SECRET"));
 }
 
 TEST_CASE("a secret that others can read or guess is refused") {
-  CHECK_THROWS_WITH(read_secret(File("sixteen letters!", 0644).path), Contains("give it mode 0600"));
-  CHECK_THROWS_WITH(read_secret(File("sixteen letters!", 0660).path), Contains("give it mode 0600"));
-  CHECK_THROWS_WITH(read_secret(File("fifteen letters").path), Contains("must have 16 to 4096 characters"));
-  CHECK_THROWS_WITH(read_secret(File(std::string(5000, 'x')).path), Contains("more than 4096 bytes"));
-  CHECK_THROWS_WITH(read_secret("/no/such/file"), Contains("No such file"));
+  CHECK_THROWS_WITH(given_secret(File("sixteen letters!", 0644).path), Contains("give it mode 0600"));
+  CHECK_THROWS_WITH(given_secret(File("sixteen letters!", 0660).path), Contains("give it mode 0600"));
+  CHECK_THROWS_WITH(given_secret(File("fifteen letters").path), Contains("must have 16 to 4096 characters"));
+  CHECK_THROWS_WITH(given_secret(File(std::string(5000, 'x')).path), Contains("more than 4096 bytes"));
+  CHECK_THROWS_WITH(given_secret("/no/such/file"), Contains("No such file"));
 }
 
 }  // namespace

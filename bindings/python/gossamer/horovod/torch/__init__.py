@@ -5,13 +5,13 @@
 
 from __future__ import annotations
 
-import io
 from collections.abc import Mapping
 from typing import Any, NoReturn
 
 import torch
 
 from ..._core.errors import refuse
+from ..._torch.trees import pack, unpack
 from .. import _job, _missing
 from .._job import *  # noqa: F403
 from .._torch_collectives import *  # noqa: F403
@@ -60,12 +60,12 @@ def broadcast_optimizer_state(
         refuse("the state of torch.optim.LBFGS cannot be broadcast")
     if process_set.included() is False:
         return
-    saved = io.BytesIO()
-    if _job.rank() == root_rank:
-        torch.save(optimizer.state_dict(), saved)
-    blob = _job.broadcast_object(saved.getvalue(), root_rank, "optimizer", process_set)
+    root, own = process_set.place_of(root_rank), optimizer.state_dict()
+    mine = pack(own) if _job.rank() == root_rank else b""
+    call = process_set.post("broadcast_optimizer_state", None, f"from rank {root_rank}", lambda c: c.allgather(mine))
+    blob = call.wait()[root]
     if _job.rank() != root_rank:
-        _load_in_place(optimizer, torch.load(io.BytesIO(blob), map_location="cpu", weights_only=False))
+        _load_in_place(optimizer, unpack(blob, own))
 
 
 def _load_in_place(optimizer: Any, saved: Mapping[str, Any]) -> None:

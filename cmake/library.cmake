@@ -125,6 +125,7 @@ gossamer_take_units(gossamer_setup lib/team "^lib/(config|team)/" 40)
 gossamer_take_units(gossamer_setup lib/communicator/steps "^lib/communicator/steps/" 40)
 gossamer_take_units(gossamer_calls lib/api "^lib/api/" 40)  # apart, since clang-tidy allows it more parameters
 gossamer_take_units(gossamer_calls lib/tensor "^lib/(state|tensor)/" 40)
+gossamer_take_units(gossamer_calls lib/checkpoint "^lib/checkpoint/" 40)
 gossamer_take_units(gossamer_calls lib/outer "^lib/outer/" 40)
 gossamer_take_units(gossamer_calls lib/comparison "^lib/comparison/" 40)
 gossamer_take_units(gossamer_calls lib/pool "^lib/pool/" 40)

@@ -25,12 +25,12 @@ bool sends_more(const CodecChoice& choice, const Shape& shape) {
 
 }  // namespace
 
-CodecChoice make_common_codec(std::string_view spec, const Shape& shape, std::size_t min_compress, Leaves leaves,
+CodecChoice make_common_codec(std::string_view spec, const Shape& shape, std::size_t min_compress,
                               std::string* reason) {
   static_cast<void>(make_codec(spec, Shape{shape.dtype, {0, 0}}));
   try {
     CodecChoice choice = make_codec(spec, shape, min_compress);
-    if (leaves == Leaves::refused || !sends_more(choice, shape)) return choice;
+    if (!sends_more(choice, shape)) return choice;
   } catch (const Error& error) {
     if (error.status() != Status::argument) throw;
   }

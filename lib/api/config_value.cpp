@@ -79,10 +79,7 @@ void write_value(const Key& key, const std::string& found, char* value, std::siz
 goss_status goss_comm_config_value(const goss_comm* comm, const char* key, char* value, size_t capacity) {
   return guard([&] {
     const Key& known = key_named(key);
-    const Team& team = comm_of(comm).team();
-    const bool is_chosen = known.name == "outer" && team.gossip.chooses_outer;
-    write_value(known, is_chosen ? std::string(team.gossip.outer) : value_in_force(team.config, known), value,
-                capacity);
+    write_value(known, value_in_force(comm_of(comm).team().config, known), value, capacity);
   });
 }
 

@@ -3,8 +3,10 @@
 #include <cmath>
 
 #include "lib/api/guard.hpp"
+#include "lib/checkpoint/format.hpp"
+#include "lib/checkpoint/load.hpp"
+#include "lib/checkpoint/save.hpp"
 #include "lib/outer/fragments.hpp"
-#include "lib/tensor/checkpoint.hpp"
 
 using namespace gossamer;
 
@@ -62,14 +64,15 @@ goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t capacity,
   return guard([&] {
     TensorSlot& slot = committed_slot(tensor);
     required(bytes, "bytes");
-    const Checkpoint checkpoint(*slot.tensor);
-    const std::size_t needed = checkpoint.bytes();
+    const SavedState state = state_of(*slot.tensor);
+    const StateWriter writer(state);
+    const std::size_t needed = writer.size();
     if (buffer != nullptr) {
       if (capacity < needed)
         fail(Status::argument, "capacity is ", capacity, " bytes; the state of '", slot.tensor->name(), "' has ",
              needed);
       HostView view;
-      checkpoint.save({view.open(buffer, needed), needed});
+      writer.write({view.open(buffer, needed), needed});
       view.write_back();
     }
     *bytes = needed;
@@ -86,7 +89,7 @@ goss_status goss_tensor_load(goss_tensor* tensor, const void* buffer, size_t byt
 }
 
 goss_status goss_tensor_reset(goss_tensor* tensor) {
-  return guard([&] { Checkpoint(*committed_slot(tensor).tensor).reset(); });
+  return guard([&] { reset_state(*committed_slot(tensor).tensor); });
 }
 
 goss_status goss_tensor_second_moments(goss_tensor* tensor, const float* moments) {

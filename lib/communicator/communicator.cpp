@@ -1,9 +1,9 @@
 #include "lib/communicator/communicator.hpp"
 
+#include "lib/checkpoint/format.hpp"
+#include "lib/checkpoint/load.hpp"
 #include "lib/communicator/average/average.hpp"
 #include "lib/communicator/steps/steps.hpp"
-#include "lib/tensor/checkpoint.hpp"
-#include "lib/tensor/load_state.hpp"
 
 namespace gossamer {
 
@@ -59,7 +59,7 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
       fail(Status::peer, failure->sentence);
     throw;
   }
-  for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*tensors[i]).restore(carried[i].state, carried[i].common);
+  for (std::size_t i = 0; i < slots.size(); ++i) restore_state(*tensors[i], carried[i].state, carried[i].common);
 
   static_cast<void>(team_->failure());  // A team that knows of its failure waits for nobody when it ends.
   for (TensorSlot* const slot : slots) stream_calls_.forget_plan(*slot);  // CUDA frees no memory while a stream waits.
@@ -148,7 +148,7 @@ void Communicator::dispose(std::unique_ptr<TensorSlot> slot) {
 
 void Communicator::load(TensorSlot& slot, Bytes state) {
   tensors_.expect_idle(slot);
-  std::unique_ptr<Tensor> anew = load_state(*slot.tensor, SavedState(state, slot.tensor->name()), !slot.chosen.empty());
+  std::unique_ptr<Tensor> anew = load_state(*slot.tensor, read_state(state, *slot.tensor), !slot.chosen.empty());
   if (anew) tensors_.replace(slot, std::move(anew), "by the run that saved its state");
 }
 

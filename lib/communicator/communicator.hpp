@@ -4,12 +4,12 @@
 #include <string>
 #include <vector>
 
+#include "lib/checkpoint/state.hpp"
 #include "lib/communicator/registrar.hpp"
 #include "lib/communicator/report/history.hpp"
 #include "lib/communicator/report/link_rates.hpp"
 #include "lib/communicator/stream_calls.hpp"
 #include "lib/communicator/tensor_table.hpp"
-#include "lib/state/saved_state.hpp"
 #include "lib/team/team.hpp"
 
 namespace gossamer {
@@ -62,7 +62,7 @@ struct PassedTotals {
 struct CarriedTensor {
   std::string codec;
   SavedState state;
-  const CommonModel::State* common = nullptr;  ///< See Checkpoint::restore().
+  const CommonModel::State* common = nullptr;  ///< See restore_state().
 };
 
 /// Whether a team has failed by the trouble of another rank than `rank`, so that the next team may work.
@@ -100,7 +100,7 @@ class Communicator {
   /// Throws `argument` from the first step on.
   void expect_not_begun(std::string_view what) const;
 
-  /// Collective. Plans every registered tensor anew on another team, and restores its state; see Checkpoint::restore().
+  /// Collective. Plans every registered tensor anew on another team, and restores its state; see restore_state().
   /// `carried` is in the order of registration. The slots stay where they are. If the function throws, the old team
   /// stays. No other thread may use the communicator meanwhile.
   void change_team(std::unique_ptr<Team> team, std::span<const CarriedTensor> carried);

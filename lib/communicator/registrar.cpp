@@ -144,15 +144,14 @@ std::vector<std::unique_ptr<Tensor>> Registrar::make_tensors(TeamCall& call, std
 void Registrar::prepare(Registration& wanted) {
   if (!wanted.refusal.empty()) return;
   const Config& config = team_.config;
-  // Released versions compressed all that the codec takes. An uncompressed tensor opens their states only if it can be
-  // made anew; see load_state().
-  const bool is_alone = !team_.sums_by_nccl() && config.granularity == Granularity::tensor;
-  const Leaves leaves = is_alone ? Leaves::not_shrunk : Leaves::refused;
   try {
     if (!wanted.has_name) take_name(wanted);
     const std::string_view spec = choose_codec(team_, wanted.codec, wanted.shape, &wanted.reason);
-    wanted.choice = wanted.codec.empty()
-                        ? make_common_codec(spec, wanted.shape, config.min_compress, leaves, &wanted.reason)
+    // The codec need not shrink a tensor that it compresses as a part of the model.
+    const bool is_part = config.granularity == Granularity::model && !wanted.rows &&
+                         belongs_in_bucket(wanted, codec_of_shares(std::string(spec), wanted.shape, 1));
+    wanted.choice = wanted.codec.empty() && !is_part
+                        ? make_common_codec(spec, wanted.shape, config.min_compress, &wanted.reason)
                         : make_codec(spec, wanted.shape, wanted.is_carried ? 0 : config.min_compress);
   } catch (const Error& error) {
     if (error.status() != Status::argument) throw;

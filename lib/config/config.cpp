@@ -90,8 +90,8 @@ constexpr std::array kKeys = {
     Key{"trace", "",
         "With trace=FILE each rank writes a timeline of its calls to FILE.RANK.json, in Chrome's trace format."},
     Key{"outer", "none",
-        "The outer optimiser, which takes a step at each exchange of goss_mix: none, adaptive, iso, nesterov, slowmo, "
-        "bmuf or auto."},
+        "The outer optimiser, which takes a step at each exchange of goss_mix: none, adaptive, iso, nesterov, slowmo "
+        "or bmuf."},
     Key{"every_from", "0",
         "With every_from=T each of the first T calls of goss_mix exchanges, and every= applies after these calls. An "
         "integer from 0."},
@@ -318,7 +318,6 @@ Config Config::parse(std::string_view text) {
   config.outer = options.text("outer");
   const std::string outer = Spec::parse(config.outer).name;
   config.is_isotropic = outer == "iso" || outer == "adaptive";
-  config.chooses_outer = outer == "auto";
   config.between_neighbours = Spec::parse(config.mixing).name != "mean";
   config.transport = options.text("transport");
   config.timeout_seconds = seconds_of_key(options, "timeout", 0, 1e6);

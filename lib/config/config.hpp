@@ -45,8 +45,7 @@ struct Config {
   std::string mixing;
   bool between_neighbours = true;  ///< `mixing` is not mean.
   std::string outer;
-  bool is_isotropic = false;   ///< `outer` is iso or adaptive.
-  bool chooses_outer = false;  ///< `outer` is auto.
+  bool is_isotropic = false;  ///< `outer` is iso or adaptive.
   std::uint64_t every = 1;
   std::uint64_t every_from = 0;
   std::optional<double> period_seconds;  ///< nothing: each rank makes all of its local steps
@@ -110,8 +109,7 @@ struct Config {
   [[nodiscard]] TlsUse tls_of_data() const noexcept;
   /// Refers to this object.
   [[nodiscard]] GossipChoice gossip() const noexcept {
-    return {mixing,    outer, every,        every_from,         staleness,
-            fragments, late,  is_isotropic, between_neighbours, chooses_outer};
+    return {mixing, outer, every, every_from, staleness, fragments, late, is_isotropic, between_neighbours};
   }
 };
 

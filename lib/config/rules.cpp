@@ -99,9 +99,6 @@ constexpr std::array kRules = {
          [](const Combination& given) { return is_late_between_neighbours(given) && given.config.shrinks; },
          "configuration: under mixing={mixing} late= does not go with on_failure=shrink, since a round would outlast "
          "its step: take on_failure=continue, or leave late= out"},
-    Rule{Refused::communicator, "outer=auto", "mixing=mean",
-         [](const Combination& given) { return given.config.chooses_outer && !given.config.between_neighbours; },
-         "configuration: outer=auto is for gossip between neighbours. Under mixing=mean take outer=adaptive"},
     Rule{Refused::communicator, "outer=adaptive, iso", "mixing= other than mean",
          [](const Combination& given) { return given.config.gossip().is_isotropic && !method_is<MeanOfAll>(given); },
          "configuration: outer={outer} is for mixing=mean, not for mixing={mixing}. Between neighbours take "

@@ -28,7 +28,6 @@ struct GossipChoice {
   std::uint64_t late = 0;       ///< calls after which the result of an exchange is applied; every / fragments at most
   bool is_isotropic = false;    ///< `outer` is iso or adaptive
   bool between_neighbours = false;  ///< `mixing` is not mean
-  bool chooses_outer = false;       ///< the configuration says outer=auto, and the team replaces `outer` by its choice
 
   /// Whether exchanges are those of Fragments.
   [[nodiscard]] bool in_fragments() const noexcept { return !between_neighbours && (fragments > 1 || late > 0); }

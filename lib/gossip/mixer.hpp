@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "compress/codec.hpp"
+#include "lib/state/memory.hpp"
 #include "topology/topology.hpp"
 
 namespace gossamer {
@@ -106,14 +107,10 @@ class Mixer {
   [[nodiscard]] virtual std::string describe() const { return {}; }
   /// Why the method may fail with the tensor's codec, and the cure; mostly empty. The same on all ranks.
   [[nodiscard]] virtual std::string warning() const { return {}; }
-  /// The memory that outlives rounds and goes into `goss_tensor_save`: always the same spans.
-  [[nodiscard]] virtual std::vector<std::span<float>> state() { return {}; }
-  /// Called when saved bytes have been copied into state().
-  virtual void state_loaded() noexcept {}
+  /// The memory that outlives rounds and goes into `goss_tensor_save`: always the same arrays.
+  [[nodiscard]] virtual std::vector<Memory> state() { return {}; }
   /// Whether state() has what the codec has learnt from each neighbour.
   [[nodiscard]] virtual bool learns_from_neighbours() const noexcept { return false; }
-  /// True: the states of earlier versions lack the first span of state(), and zeros can take its place.
-  [[nodiscard]] virtual bool has_added_span() const noexcept { return false; }
   [[nodiscard]] virtual std::size_t memory_bytes() const noexcept { return 0; }
 
  protected:

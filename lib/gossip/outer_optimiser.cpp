@@ -31,9 +31,6 @@ constexpr std::array kAdaptiveKeys = {
     Key{"momentum", "0.65", "largest momentum of the outer steps, 0 to 0.9999"},
     Key{"blend", "on", "whether steps begin near a plain mean, and orthogonalise narrow matrices less: on or off"},
 };
-constexpr std::array kAutoKeys = {
-    Key{"plain_sgd", "off", "whether the program's optimiser is SGD without momentum: on or off"},
-};
 
 double momentum(const Options& options, std::string_view key) {
   return options.real(key, 0, 0.9999);
@@ -82,8 +79,6 @@ constexpr std::array kOuters = {
     OuterEntry{"nesterov", "Nesterov's momentum over exchanges (DiLoCo)", kNesterovKeys, nesterov},
     OuterEntry{"iso", "Nesterov's momentum after each matrix has got a flat spectrum (IsoLoCo)", kIsoKeys, iso},
     OuterEntry{"adaptive", "iso with a step that finds its own size for each array", kAdaptiveKeys, adaptive},
-    OuterEntry{"auto", "between neighbours: Nesterov's momentum where that cannot drive the ranks apart", kAutoKeys,
-               none},
 };
 
 }  // namespace
@@ -92,20 +87,19 @@ std::span<const OuterEntry> outer_optimisers() noexcept {
   return kOuters;
 }
 
-bool follows_plain_sgd(std::string_view automatic) {
-  return Options("outer auto", Spec::parse(automatic), kAutoKeys).flag("plain_sgd");
+const OuterEntry& find_outer(std::string_view name) {
+  const auto entry = std::ranges::find(kOuters, name, &OuterEntry::name);
+  if (entry != kOuters.end()) return *entry;
+  std::array<std::string_view, kOuters.size()> known;
+  std::ranges::transform(kOuters, known.begin(), &OuterEntry::name);
+  refuse_unknown("outer optimiser", name, known);
 }
 
 std::optional<OuterRule> outer_rule(std::string_view text, int ranks) {
   const Spec spec = Spec::parse(text);
-  const auto entry = std::ranges::find(kOuters, spec.name, &OuterEntry::name);
-  if (entry == kOuters.end()) {
-    std::array<std::string_view, kOuters.size()> known;
-    std::ranges::transform(kOuters, known.begin(), &OuterEntry::name);
-    refuse_unknown("outer optimiser", spec.name, known);
-  }
-  const OuterRule rule = entry->rule(Options("outer " + spec.name, spec, entry->keys), ranks);
-  if (entry->rule == none) return std::nullopt;
+  const OuterEntry& entry = find_outer(spec.name);
+  const OuterRule rule = entry.rule(Options("outer " + spec.name, spec, entry.keys), ranks);
+  if (entry.rule == none) return std::nullopt;
   return rule;
 }
 

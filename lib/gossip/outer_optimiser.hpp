@@ -1,6 +1,5 @@
 #pragma once
 
-#include <array>
 #include <optional>
 #include <span>
 #include <string_view>
@@ -31,21 +30,12 @@ struct OuterEntry {
   OuterRule (*rule)(const Options& options, int ranks);
 };
 
-/// The step that outer=adaptive made before it blended. The states of that time have the name `adaptive`.
-inline constexpr std::string_view kUnblendedOuter = "adaptive:blend=off";
-
-/// The bindings and examples have taken these optimisers by default, one after the other. Under outer=iso and
-/// outer=adaptive a state that was saved with one of them goes on with it.
-inline constexpr std::array<std::string_view, 4> kDefaultOuters = {"nesterov:rate=1,momentum=0.75", "iso",
-                                                                   kUnblendedOuter, "adaptive"};
-
 std::span<const OuterEntry> outer_optimisers() noexcept;
 
-/// Whether a spec of outer=auto says that the program's own optimiser has no momentum.
-[[nodiscard]] bool follows_plain_sgd(std::string_view automatic);
+/// Throws `argument` for an unknown optimiser.
+const OuterEntry& find_outer(std::string_view name);
 
-/// Nothing for "none", and for "auto", which automatic_outer() replaces. Throws `argument` for an unknown optimiser,
-/// key or value.
+/// Nothing for "none". Throws `argument` for an unknown optimiser, key or value.
 std::optional<OuterRule> outer_rule(std::string_view spec, int ranks);
 
 }  // namespace gossamer

@@ -6,7 +6,7 @@
 
 namespace gossamer {
 
-/// A value of any plain type that is stored in floats, because the saved state of a tensor consists of floats.
+/// A value of any plain type that is stored in floats.
 template <typename T>
 class SavedValue {
  public:

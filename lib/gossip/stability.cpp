@@ -97,19 +97,10 @@ bool is_stable(const OuterRule& rule, std::string_view mixing, const Topology& g
   return rule.alpha * curvature * (rule.nesterov ? 1 + 2 * rule.beta : 1) < 2 * (1 + rule.beta) - 1e-9;
 }
 
-bool delays_pull(std::string_view mixing, std::string_view codec, const Shape& tensor, bool is_automatic) {
+bool delays_pull(std::string_view mixing, std::string_view codec, const Shape& tensor) {
   const auto* const rounds = std::get_if<NeighbourRounds>(&find_gossip_method(mixing).kind);
   if (rounds == nullptr) return false;
-  const double most_loss = is_automatic ? 0.5 : 0.05;
-  return rounds->delays_pull || (rounds->compresses && loses_more_than(most_loss, codec, tensor, kTypicalStep));
-}
-
-std::string_view automatic_outer(const GossipChoice& choice, std::string_view codec, const Topology& graph) {
-  constexpr std::string_view kMomentum = kDefaultOuters.front();
-  const Shape typical{DType::float32, {128, 128}};
-  const bool meets_own_momentum = choice.every == 1 && !follows_plain_sgd(choice.outer);
-  if (meets_own_momentum || choice.late > 0 || delays_pull(choice.mixing, codec, typical, true)) return "none";
-  return is_stable(*outer_rule(kMomentum, graph.size()), choice.mixing, graph) ? kMomentum : "none";
+  return rounds->delays_pull || (rounds->compresses && loses_more_than(0.05, codec, tensor, kTypicalStep));
 }
 
 }  // namespace gossamer

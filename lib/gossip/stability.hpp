@@ -3,7 +3,6 @@
 #include <string_view>
 
 #include "base/dtype.hpp"
-#include "lib/gossip/gossip_choice.hpp"
 #include "lib/gossip/outer_optimiser.hpp"
 #include "topology/topology.hpp"
 
@@ -16,13 +15,7 @@ namespace gossamer {
 [[nodiscard]] bool is_stable(const OuterRule& rule, std::string_view mixing, const Topology& graph);
 
 /// Whether the method loses so much of a round's pull that is_stable() says nothing. The rest of the pull then comes in
-/// later rounds, when it may be out of date. codec=auto counts as coarse. The momentum of outer=auto bears more loss
-/// than other rules.
-[[nodiscard]] bool delays_pull(std::string_view mixing, std::string_view codec, const Shape& tensor, bool is_automatic);
-
-/// The spec that outer=auto stands for. After a single local step the momentum of the program's own optimiser would
-/// add to the outer momentum, so every=1 gets none, unless the spec says that the program has no momentum.
-[[nodiscard]] std::string_view automatic_outer(const GossipChoice& choice, std::string_view codec,
-                                               const Topology& graph);
+/// later rounds, when it may be out of date.
+[[nodiscard]] bool delays_pull(std::string_view mixing, std::string_view codec, const Shape& tensor);
 
 }  // namespace gossamer

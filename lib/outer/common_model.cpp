@@ -91,7 +91,6 @@ CommonModel::CommonModel(const Shape& shape, const std::optional<OuterRule>& rul
   state_.weights.resize(count_ * size_of(precision()));
   if (rule) state_.momentum.resize(state_.weights.size());
   if (adapts()) state_.gains = Gains(fragments, every_from);
-  state_.blends = rule && rule->blends;
 }
 
 MutableBytes CommonModel::under(const Part& part, std::vector<std::byte>& numbers) const noexcept {
@@ -181,7 +180,7 @@ bool CommonModel::take_adaptive(const Part& moves, const OwnMoves& own) {
   const Gains::Arrays& arrays = arrays_of(moves.elements());
   if (own.squares.size() != arrays.size()) fail(Status::corrupt, "a move has other arrays than the common model");
   const std::size_t fragment = state_.gains.fragment_of(moves.elements());
-  const OuterRule rule = state_.blends ? state_.gains.damped(*rule_, fragment, own) : *rule_;
+  const OuterRule rule = rule_->blends ? state_.gains.damped(*rule_, fragment, own) : *rule_;
   const bool diverges = state_.gains.brake_if_diverging(fragment, own);
   std::vector<Gains::Products> products(arrays.size());
   for (std::size_t i = 0; i < arrays.size(); ++i) {

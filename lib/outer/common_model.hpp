@@ -49,7 +49,6 @@ class CommonModel {
     std::vector<std::byte> momentum;  ///< These numbers are −u, the direction of a gradient. They need a rule.
     Gains gains;                      ///< It has no fragments unless the rule is adaptive.
     bool is_known = false;
-    bool blends = false;  ///< It begins as the rule says, and a loaded state brings its own.
   };
 
   /// Only an adaptive rule needs the arrays of the `fragments`, and `every_from`. A model that is exchanged whole is

@@ -22,7 +22,6 @@ std::vector<Gains::Arrays> arrays_of_fragments(const Plan& plan, const OuterRule
 
 }  // namespace
 
-// The states of fragments have a momentum under outer=none, too.
 Fragments::Fragments(Plan& plan, const OuterRule& rule)
     : plan_(plan), common_(plan.shape(), rule, arrays_of_fragments(plan, rule), plan.team().gossip.every_from) {
   OuterStep::flattens(plan, rule) ? cut_between_blocks() : cut_evenly();
@@ -82,13 +81,13 @@ std::string Fragments::name_of(const std::string& model, std::size_t fragment) {
   return sentence(model, ", fragment ", fragment);
 }
 
-CommonModel::Part Fragments::part_of(const CallData& model, const Fragment& fragment) const noexcept {
-  return CommonModel::Part{common_.type(), {model.data, plan_.shape().bytes()}}.only(fragment.range);
+CommonModel::Part Fragments::part_of(const CallData& model, ElementRange range) const noexcept {
+  return CommonModel::Part{common_.type(), {model.data, plan_.shape().bytes()}}.only(range);
 }
 
-CommonModel::Part Fragments::part_of(MutableBytes room, const Fragment& fragment) const noexcept {
+CommonModel::Part Fragments::part_of(MutableBytes room, ElementRange range) const noexcept {
   const DType type = common_.precision();
-  return {type, room.first(fragment.range.count * size_of(type)), fragment.range.offset};
+  return {type, room.first(range.count * size_of(type)), range.offset};
 }
 
 Task Fragments::run(Call& call, const CallData& model, MixStep step) {
@@ -135,8 +134,8 @@ void Fragments::begin_call(const Fragment& fragment) {
 Task Fragments::exchange_now(Call& call, const CallData& model, std::span<const Fragment> fragments, MixStep mix) {
   for (const Fragment& fragment : fragments) {
     const Exchange exchange{.step = common_.next_step(mix.flushes),
-                            .model = part_of(model, fragment),
-                            .changes = part_of(changes_, fragment),
+                            .model = part_of(model, fragment.range),
+                            .changes = part_of(changes_, fragment.range),
                             .flushes = mix.flushes,
                             .own_steps = plan_.team().gossip.own_steps(mix),
                             .refusal = model.refusal};
@@ -153,9 +152,26 @@ const Fragments::Fragment* Fragments::late_fragment() const noexcept {
   return late_.stage == Stage::none || late_.correction.empty() ? nullptr : &fragments_[late_.fragment];
 }
 
+void Fragments::enter(Stage stage, const Fragment& fragment) noexcept {
+  late_.stage = stage;
+  late_.fragment = static_cast<std::size_t>(&fragment - fragments_.data());
+  late_.elements = fragment.range;
+}
+
+/// A result that has arrived fits every cut. An owed exchange of other elements sends the model of its next call.
+void Fragments::resume(LateResult saved) {
+  late_.stage = Stage::none;
+  if (saved.stage == Stage::none || late_.correction.empty()) return;
+  if (saved.stage != Stage::arrived && saved.fragment >= fragments_.size()) return;
+  saved.correction.resize(std::max(saved.correction.size(), late_.correction.size()));
+  changes_.resize(saved.correction.size());
+  late_ = std::move(saved);
+  if (owed() && late_.elements != late_fragment()->range) enter(Stage::owed_by_newcomer, *late_fragment());
+}
+
 void Fragments::begin(Call& call, const CallData& model, const Fragment& fragment) {
-  const CommonModel::Part sent = part_of(model, fragment);
-  const CommonModel::Part kept = part_of(late_.correction, fragment);
+  const CommonModel::Part sent = part_of(model, fragment.range);
+  const CommonModel::Part kept = part_of(late_.correction, fragment.range);
   if (!model.refusal) convert_values(sent.type, sent.values, kept.type, kept.values);
   start(call, fragment, sent, model.refusal);
 }
@@ -165,32 +181,33 @@ void Fragments::begin_again(Call& call, const CallData& model, const Fragment& f
   const bool has_sent_model = std::exchange(late_.stage, Stage::none) == Stage::owed;
   --plan_.progress().rounds;
   if (!has_sent_model) return begin(call, model, fragment);
-  start(call, fragment, part_of(late_.correction, fragment), model.refusal);
+  start(call, fragment, part_of(late_.correction, fragment.range), model.refusal);
 }
 
 std::optional<std::uint64_t> Fragments::owed() const noexcept {
-  return late_fragment() == nullptr || late_.stage == Stage::arrived ? std::nullopt : std::optional(late_.fragment);
+  return late_.stage == Stage::arrived || late_fragment() == nullptr ? std::nullopt : std::optional(late_.fragment);
 }
 
 void Fragments::owe_as_newcomer(std::optional<std::uint64_t> fragment) noexcept {
   has_applied_ = false;
   late_.stage = Stage::none;
-  if (fragment && *fragment < fragments_.size()) late_.enter(Stage::owed_by_newcomer, *fragment);
+  if (fragment && *fragment < fragments_.size()) enter(Stage::owed_by_newcomer, fragments_[*fragment]);
 }
 
 void Fragments::start(Call& call, const Fragment& fragment, const CommonModel::Part& sent, const DataRefusal& refusal) {
   const Exchange exchange{.step = common_.next_step(false),
                           .model = sent,
-                          .changes = part_of(changes_, fragment),
+                          .changes = part_of(changes_, fragment.range),
                           .own_steps = share_made_ * static_cast<double>(plan_.team().gossip.every),
                           .refusal = refusal};
   fragment.outer_step->find_changes(call, exchange);
   if (shrinks() && !refusal) {  // A refused exchange fails on all ranks, and changes nothing.
     const TensorState& before = fragment.plan->state();
-    before_owed_.residual = before.residual;
+    before_owed_.residual.resize(before.residual.empty() && before.carried.empty() ? 0 : fragment.range.count);
+    if (!before_owed_.residual.empty()) fragment.plan->residual().copy_to(before_owed_.residual);
     before_owed_.measured = before.measured;
     owed_ = &fragment;
-    late_.enter(Stage::owed, number_of(fragment));
+    enter(Stage::owed, fragment);
   }
   begin_call(fragment);
   background_.start(exchange_late(fragment, exchange), fragment.plan->call());
@@ -198,13 +215,13 @@ void Fragments::start(Call& call, const Fragment& fragment, const CommonModel::P
 
 /// Moves the common model by m, and turns x' into the correction.
 void Fragments::take_late(const Fragment& fragment) {
-  const CommonModel::Part values = part_of(changes_, fragment);
-  const CommonModel::Part correction = part_of(late_.correction, fragment);
+  const CommonModel::Part values = part_of(changes_, fragment.range);
+  const CommonModel::Part correction = part_of(late_.correction, fragment.range);
   fragment.outer_step->move_common_model(common_.next_step(false), values);
   common_.get(values);
   kernels::add_scaled(values.type, values.values, correction.values, -1);
   kernels::copy(values.values, correction.values.data());
-  late_.enter(Stage::arrived, number_of(fragment));
+  enter(Stage::arrived, fragment);
 }
 
 /// The model is not touched.
@@ -223,29 +240,37 @@ Task Fragments::apply(Call& call, const CallData& model) {
   const Stopwatch watch(call.time.decode);
   if (begun != nullptr) take_late(*begun);
   if (model.refusal) co_return;  // The data are not the model, so a later call applies the correction.
-  const Fragment* const arrived = late_fragment();
-  if (std::exchange(late_.stage, Stage::none) != Stage::arrived || arrived == nullptr) co_return;
-  const CommonModel::Part weights = part_of(model, *arrived);
-  const CommonModel::Part values = part_of(changes_, *arrived);
+  if (std::exchange(late_.stage, Stage::none) != Stage::arrived) co_return;
+  const CommonModel::Part weights = part_of(model, late_.elements);
+  const CommonModel::Part values = part_of(changes_, late_.elements);
   convert_values(weights.type, weights.values, values.type, values.values);
-  kernels::add_scaled(values.type, values.values, part_of(late_.correction, *arrived).values, 1);
+  kernels::add_scaled(values.type, values.values, part_of(late_.correction, late_.elements).values, 1);
   convert_values(values.type, values.values, weights.type, weights.values);
 }
 
 // ---- Between calls -------------------------------------------------------------------------------------------------
 
-/// Under on_failure=shrink the codecs begin anew in each team, since the size of their memory may depend on the team.
-GossipState::Fragment Fragments::state_of(const Fragment& fragment) {
-  if (&fragment == owed_) return {before_owed_.residual, &before_owed_.measured};
-  TensorState& state = fragment.plan->state();
-  if (shrinks()) return {state.residual, &state.measured};
-  return {state.residual, &state.measured, state.codec().state(), fragment.outer_step->isotropic_state()};
-}
-
 GossipState Fragments::state() {
-  GossipState state{.common = {.model = &common_.state(), .late = &late_}};
-  state.own.fragments.reserve(fragments_.size());
-  for (const Fragment& fragment : fragments_) state.own.fragments.push_back(state_of(fragment));
+  GossipState state{.late = &late_};
+  for (const Fragment& fragment : fragments_) {
+    const std::string name = sentence("fragment.", state.fragments.size());
+    const bool is_owed = &fragment == owed_;
+    Plan& plan = *fragment.plan;
+    state.fragments.push_back({fragment.range, &plan, is_owed ? &before_owed_.residual : nullptr});
+    const std::span<Measured> measured(is_owed ? &before_owed_.measured : &plan.state().measured, 1);
+    state.memory.push_back({name + ".density", Memory::Kind::tuning, std::as_writable_bytes(measured), 1});
+    if (shrinks()) continue;  // The codecs begin anew in each team, on which the size of their memory may depend.
+    if (const std::span<float> codec = plan.state().codec().state(); !codec.empty()) {
+      const ElementRange share = plan.share().value_or(ElementRange{0, fragment.range.count});
+      state.memory.push_back({name + ".codec",
+                              Memory::Kind::warm_start,
+                              std::as_writable_bytes(codec),
+                              sizeof(float),
+                              {fragment.range.offset + share.offset, share.count}});
+    }
+    state.add_warm_starts(name + ".isotropic", fragment.outer_step->isotropic_state());
+  }
+  state.add(common_);
   return state;
 }
 
@@ -263,10 +288,12 @@ std::string Fragments::describe_algorithm() const {
 
 void Fragments::add_residual(std::span<float> out, std::size_t first) const {
   for (const Fragment& fragment : fragments_) {
-    const std::vector<float>& residual = fragment.plan->state().residual;
-    const std::size_t offset = fragment.range.offset + fragment.plan->share().value_or(ElementRange()).offset;
-    const std::size_t end = std::min(offset + residual.size(), first + out.size());
-    for (std::size_t i = std::max(offset, first); i < end; ++i) out[i - first] += residual[i - offset];
+    const ElementRange part = fragment.range.within({first, out.size()});
+    if (part.count == 0) continue;
+    std::vector<float> residual(fragment.range.count);
+    fragment.plan->residual_to_read().copy_to(residual);
+    kernels::add(out.subspan(part.offset - first, part.count),
+                 std::span(residual).subspan(part.offset - fragment.range.offset, part.count));
   }
 }
 

@@ -50,6 +50,8 @@ class Fragments final : public ModelExchange {
     owed_ = nullptr;
     has_applied_ = false;
   }
+  /// Takes the late exchange of a saved state.
+  void resume(LateResult saved);
   /// The number of the fragment whose exchange is owed.
   [[nodiscard]] std::optional<std::uint64_t> owed() const noexcept;
   /// A newcomer has no x'. So an exchange that it owes sends the model of the call that applies the exchange.
@@ -76,9 +78,9 @@ class Fragments final : public ModelExchange {
   void cut_evenly();
   void cut_between_blocks();
   void add_fragment(ElementRange range, PlanSpec spec);
-  [[nodiscard]] CommonModel::Part part_of(const CallData& model, const Fragment& fragment) const noexcept;
-  /// As much of `room`, which is changes_ or the late correction, as the fragment needs.
-  [[nodiscard]] CommonModel::Part part_of(MutableBytes room, const Fragment& fragment) const noexcept;
+  [[nodiscard]] CommonModel::Part part_of(const CallData& model, ElementRange range) const noexcept;
+  /// As much of `room`, which is changes_ or the late correction, as the range needs.
+  [[nodiscard]] CommonModel::Part part_of(MutableBytes room, ElementRange range) const noexcept;
   void begin_call(const Fragment& fragment);
   Task exchange_now(Call& call, const CallData& model, std::span<const Fragment> fragments, MixStep mix);
   void begin(Call& call, const CallData& model, const Fragment& fragment);
@@ -87,12 +89,9 @@ class Fragments final : public ModelExchange {
   Task exchange_late(const Fragment& fragment, Exchange exchange);
   void take_late(const Fragment& fragment);
   Task apply(Call& call, const CallData& model);
-  [[nodiscard]] std::size_t number_of(const Fragment& fragment) const noexcept {
-    return static_cast<std::size_t>(&fragment - fragments_.data());
-  }
+  void enter(Stage stage, const Fragment& fragment) noexcept;
   /// The fragment of late_. It is null without late=.
   [[nodiscard]] const Fragment* late_fragment() const noexcept;
-  [[nodiscard]] GossipState::Fragment state_of(const Fragment& fragment);
 
   CoroutineHome home_;
   Plan& plan_;

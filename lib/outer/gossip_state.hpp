@@ -1,57 +1,36 @@
 #pragma once
 
-#include <algorithm>
 #include <span>
 #include <vector>
 
 #include "lib/outer/common_model.hpp"
 #include "lib/outer/late_result.hpp"
-#include "lib/state/tensor_state.hpp"
+#include "lib/state/memory.hpp"
 
 namespace gossamer {
 
+class Plan;
+
 /// Refers to all that the mixes of a tensor remember, until the tensor's next call. A part that the tensor lacks is
-/// empty or null. lib/tensor/gossip_format.hpp saves and loads the parts.
+/// empty or null.
 struct GossipState {
-  /// Only the method or the codec that owns these floats knows their meaning.
-  using Memory = std::vector<std::span<float>>;
-
   struct Fragment {
-    std::span<float> residual;
-    Measured* measured = nullptr;
-    std::span<float> codec{};
-    Memory isotropic{};  ///< See IsotropicMean::state().
-  };
-  /// These parts are of use only to the rank that has saved them.
-  struct Own {
-    Memory method{};            ///< See Mixer::state().
-    MutableBytes late_round{};  ///< What a late round has changed, in the common model's precision. See LateRounds.
-    Memory isotropic{};         ///< See IsotropicMean::state(). The model is exchanged whole.
-    std::vector<Fragment> fragments{};
-
-    [[nodiscard]] bool empty() const noexcept {
-      return method.empty() && late_round.empty() && isotropic.empty() && fragments.empty();
-    }
-    /// Whether a rank can go on without these parts, while other ranks keep theirs.
-    [[nodiscard]] bool has_only_residuals() const noexcept {
-      const auto has_codec_memory = [](const Fragment& each) { return !each.codec.empty() || !each.isotropic.empty(); };
-      return !fragments.empty() && std::ranges::none_of(fragments, has_codec_memory);
-    }
-    void forget_residuals() const noexcept {
-      for (const Fragment& each : fragments) {
-        std::ranges::fill(each.residual, 0.0F);
-        *each.measured = {};
-      }
-    }
-  };
-  /// These parts are of use to any rank of any team.
-  struct Common {
-    CommonModel::State* model = nullptr;
-    LateResult* late = nullptr;
+    ElementRange range;
+    Plan* plan = nullptr;
+    /// The residual from before an owed exchange. If it is null, the plan's residual counts.
+    const std::vector<float>* before_owed = nullptr;
   };
 
-  Own own{};
-  Common common{};
+  std::vector<Memory> memory{};
+  std::vector<Fragment> fragments{};
+  CommonModel::State* model = nullptr;  ///< Its arrays are part of `memory`.
+  LateResult* late = nullptr;
+
+  void add(CommonModel& common);
+  /// Adds the memory of a gossip method that works on these elements.
+  void add(std::vector<Memory> of_method, ElementRange elements);
+  /// Adds the arrays under the names `prefix`.0, `prefix`.1 and so on.
+  void add_warm_starts(const std::string& prefix, std::span<const std::span<float>> arrays);
 };
 
 }  // namespace gossamer

@@ -3,6 +3,8 @@
 #include <cstddef>
 #include <vector>
 
+#include "lib/state/element_range.hpp"
+
 namespace gossamer {
 
 /// The late exchange of a fragment, from its beginning until a call applies it; see Fragments. At most one fragment has
@@ -17,14 +19,10 @@ struct LateResult {
 
   Stage stage = Stage::none;
   std::size_t fragment = 0;  ///< This number has no meaning in the stage `none`.
+  ElementRange elements{};   ///< They are the fragment's, unless a result has been loaded that was cut otherwise.
   /// These numbers are x' until the mean arrives, and then a − x'. They have the common model's precision, and are as
   /// many as the longest fragment has. There are none without late=.
-  std::vector<std::byte> correction;
-
-  void enter(Stage next, std::size_t of_fragment) noexcept {
-    stage = next;
-    fragment = of_fragment;
-  }
+  std::vector<std::byte> correction{};
 };
 
 }  // namespace gossamer

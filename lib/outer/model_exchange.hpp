@@ -37,9 +37,10 @@ class ModelExchange {
   [[nodiscard]] virtual Mixer* mixer() const noexcept { return nullptr; }
   /// Null unless the exchange has a CommonModel, and moves it by the outer optimiser. Otherwise Gossip does that.
   [[nodiscard]] virtual MoveJournal* journal() noexcept { return nullptr; }
-  [[nodiscard]] virtual GossipState state() {
-    return {.own = {.method = mixer() != nullptr ? mixer()->state() : GossipState::Memory()}};
-  }
+  [[nodiscard]] virtual GossipState state() { return {}; }
+  /// Where hosts mix: until the next round, state() has the memory of these elements in place of that of this rank's
+  /// share. That round hands each value to the rank that mixes its element.
+  virtual void hold(ElementRange /*elements*/) {}
   /// The first round that was made without the failed neighbour `rank`; empty if there is none.
   [[nodiscard]] virtual std::optional<std::uint64_t> missing_since(int /*rank*/) const { return std::nullopt; }
   [[nodiscard]] virtual std::size_t memory_bytes() const noexcept = 0;

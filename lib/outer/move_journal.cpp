@@ -2,7 +2,7 @@
 
 #include <array>
 
-#include "lib/state/saved_state.hpp"
+#include "base/checksum.hpp"
 
 namespace gossamer {
 namespace {

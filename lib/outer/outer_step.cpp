@@ -43,7 +43,7 @@ Task OuterStep::average(const Exchange& exchange) {
                            .refusal = exchange.refusal,
                            .transcript = journal_.next_transcript()};
   if (exchange.step != CommonModel::Step::outer) return plan_.reduce(request);
-  const bool blends = own_moves_ && common_.state().blends;
+  const bool blends = own_moves_ && common_.rule()->blends;
   const std::span<float> shares = blends ? kept_shares_ : std::span<float>();
   if (blends) common_.find_kept_shares(exchange.changes.elements(), plan_.team().size, exchange.own_steps, shares);
   Task mean = isotropic_ ? isotropic_->run(request, shares) : plan_.reduce(request);

@@ -48,8 +48,8 @@ class OuterStep {
   /// Rank 0 warns if this step finds the training diverging.
   void move_common_model(CommonModel::Step step, const CommonModel::Part& mean);
 
-  [[nodiscard]] GossipState::Memory isotropic_state() {
-    return isotropic_ ? isotropic_->state() : GossipState::Memory();
+  [[nodiscard]] std::vector<std::span<float>> isotropic_state() {
+    return isotropic_ ? isotropic_->state() : std::vector<std::span<float>>();
   }
   [[nodiscard]] std::string describe_algorithm() const { return describe_algorithm(plan_, isotropic_.has_value()); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept;

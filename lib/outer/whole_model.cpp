@@ -63,7 +63,10 @@ void WholeModel::commit() {
 }
 
 GossipState WholeModel::state() {
-  return {.own = {.isotropic = outer_step_.isotropic_state()}, .common = {.model = &common_.state()}};
+  GossipState state;
+  state.add_warm_starts("isotropic", outer_step_.isotropic_state());
+  state.add(common_);
+  return state;
 }
 
 std::size_t WholeModel::memory_bytes() const noexcept {

@@ -96,17 +96,14 @@ Plan::Plan(const Team& team, PlanSpec spec)
 
 Plan::~Plan() = default;
 
-/// Shares are spread only for a tensor that travels alone, since load_state() can give only such a tensor the shares
-/// that a released version has saved.
 Shares Plan::cut(const PlanSpec& spec) const {
   if (team_.sums_by_nccl()) return {shape_, team_.dimensions.front().size};
   if (!team_.host) return {shape_, 1};
   const HostGroup& group = team_.host->group();
-  const bool is_alone = team_.config.granularity == Granularity::tensor && !team_.gossip.in_fragments();
   const bool compresses = !is_uncompressed(*spec.codec.codec) && compresses_sums(team_, codec_);
   const bool mixes = team_.host_mixing && !sends_plain_values(find_gossip_method(team_.config.mixing));
   const bool has_shares = group.hosts > 1 && !spec.shards && !is_between_ranks_ && !unregistered_;
-  if (!is_alone || !has_shares || !(compresses || mixes) || spec.leaves_rest_to_last) return {shape_, group.sharing};
+  if (!has_shares || !(compresses || mixes)) return {shape_, group.sharing};
   const bool keeps_matrix =
       find_codec(Spec::parse(codec_).name).needs_matrix || team_.config.mixing.starts_with("powergossip");
   return Shares::spread(shape_, group.sharing, fnv1a(name().data(), name().size()), keeps_matrix);
@@ -153,7 +150,6 @@ NetworkLevel::Setup Plan::whole_setup() {
 
 NetworkLevel::Setup Plan::network_setup(std::uint32_t dense_calls) {
   const SumRanks ranks = network_ranks();
-  // Released versions seed a share's streams with these words.
   NetworkLevel::Setup setup =
       !local_ ? whole_setup()
               : NetworkLevel::Setup{
@@ -459,7 +455,7 @@ void Plan::take_second_moments(std::span<const float> moments) {
   taker->second_moments(local_ ? moments.subspan(local_->share().offset, local_->share().count) : moments);
 }
 
-std::uint64_t Plan::placement_of_ranks() const noexcept {
+std::uint64_t Plan::placement() const noexcept {
   const std::string& topology = team_.topology->spec();
   std::uint64_t hash = sharded_ ? shards()->hash() : 0;
   if (board_ == nullptr) return team_.sums_by_nccl() && !sharded_ ? fnv1a(topology.data(), topology.size()) : hash;

@@ -40,9 +40,8 @@ struct PlanSpec {
   std::uint32_t layout = 0;            ///< The ranks compare this hash in each all-reduce.
   bool is_between_ranks = false;       ///< Each rank compresses and mixes its own values, even if it shares memory.
   std::optional<UnregisteredCalls> unregistered{};
-  std::optional<Shards> shards{};    ///< It is empty unless the tensor is sharded.
-  Matrices matrices{};               ///< A vector consists of these matrices. If there are none, the shape decides.
-  bool leaves_rest_to_last = false;  ///< The shares are not spread, as in the states of released versions.
+  std::optional<Shards> shards{};  ///< It is empty unless the tensor is sharded.
+  Matrices matrices{};             ///< A vector consists of these matrices. If there are none, the shape decides.
 };
 
 /// Whether the lossy codec compresses the sums of a host's ranks, and not each rank's values. A single host then
@@ -183,11 +182,7 @@ class Plan {
   /// How the ranks of a host cut the array before they compress it.
   [[nodiscard]] const Shares& shares() const noexcept { return shares_; }
   /// A hash of which ranks sum together before they compress anything, and of the shards.
-  [[nodiscard]] std::uint64_t placement_of_ranks() const noexcept;
-  /// The same hash, but another one for spread shares.
-  [[nodiscard]] std::uint64_t placement() const noexcept {
-    return placement_of_ranks() + (shares_.is_spread() ? 1 : 0);
-  }
+  [[nodiscard]] std::uint64_t placement() const noexcept;
   [[nodiscard]] TensorTotals& totals() noexcept { return totals_; }
   /// The bytes of slots, staging and residual.
   [[nodiscard]] std::size_t memory_bytes() const noexcept;

@@ -1,8 +1,8 @@
 #include "lib/pool/saved_pool.hpp"
 
+#include "base/checksum.hpp"
 #include "base/error.hpp"
 #include "lib/pool/counter_random.hpp"
-#include "lib/state/saved_state.hpp"
 
 namespace gossamer {
 namespace {

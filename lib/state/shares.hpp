@@ -6,11 +6,10 @@
 #include "base/dtype.hpp"
 #include "lib/state/element_range.hpp"
 
-/// How a tensor is cut into shares for the ranks of a host, or into fragments. The rows of a matrix stay whole. Saved
-/// states depend on these cuts.
+/// How a tensor is cut into shares for the ranks of a host, or into fragments. The rows of a matrix stay whole.
 namespace gossamer {
 
-// These functions leave the rest to the last share. Fragments and NCCL cut so, and so have all released versions.
+// These functions leave the rest to the last share. Fragments and NCCL cut so.
 
 /// Every share has so many elements. The last share also has the rest.
 std::size_t elements_per_share(const Shape& shape, std::size_t shares);

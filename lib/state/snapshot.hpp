@@ -7,7 +7,7 @@
 namespace gossamer {
 
 /// A copy of a call's data and of the state before that call. Speculative sums and interrupted steps are undone from
-/// snapshots: by TensorState::restore() on the same team, and by Checkpoint::restore() on another team.
+/// snapshots: by TensorState::restore() on the same team, and by restore_state() on another team.
 class Snapshot {
  public:
   /// Makes room for data() and floats(), which the caller fills. The last snapshot's memory is used again if the size

@@ -516,12 +516,11 @@ void TeamBuilder::mix_by_hosts(const Links& links) {
 void TeamBuilder::mind_outer_momentum() {
   if (!config_.between_neighbours) return;
   const Topology& graph = team_.mixing_graph();
-  if (config_.chooses_outer) team_.gossip.outer = automatic_outer(team_.gossip, config_.codec, graph);
   const std::optional<OuterRule> rule = outer_rule(config_.outer, team_.size);
   if (team_.rank != 0 || !rule || is_stable(*rule, config_.mixing, graph)) return;
   team_.warn_once(sentence("outer=", config_.outer, " may not converge under mixing=", config_.mixing, " on topology ",
                            graph.spec(), ": with its momentum the ranks overshoot each other by more in every round. ",
-                           "Take outer=none or outer=auto, or less momentum"));
+                           "Take outer=none, or less momentum"));
 }
 
 }  // namespace

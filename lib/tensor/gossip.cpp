@@ -36,7 +36,7 @@ std::unique_ptr<ModelExchange> make_rounds(Plan& plan, const GossipMethod& metho
       plan, method, fingerprint, NeighbourExchange::Values{plan.shape(), plan.codec_spec(), plan.team().dimensions});
 }
 
-std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerprint, std::string_view outer) {
+std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerprint) {
   const Team& team = plan.team();
   const GossipMethod& method = find_gossip_method(team.gossip.mixing);
   check_graph(sentence("mixing=", method.name), method.graph, mixing_graph_of(plan).topology);
@@ -51,7 +51,7 @@ std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerpri
     return std::make_unique<LateRounds>(plan, std::move(rounds));
   }
   if (std::holds_alternative<MeanOfGroup>(method.kind)) return std::make_unique<GroupMean>(plan);
-  const std::optional<OuterRule> rule = outer_rule(outer, team.size);
+  const std::optional<OuterRule> rule = outer_rule(team.gossip.outer, team.size);
   if (team.gossip.in_fragments()) return std::make_unique<Fragments>(plan, rule.value_or(OuterRule()));
   const bool loses_nothing = plan.exact() && size_of(plan.shape().dtype) > 2;
   if (loses_nothing && !rule) return std::make_unique<MeanOfAllRanks>(plan);
@@ -60,19 +60,14 @@ std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerpri
 
 }  // namespace
 
-Gossip::Gossip(Plan& plan, GossipRounds& rounds, std::string_view outer)
-    : plan_(plan), rounds_(rounds), outer_(outer), exchange_(make_exchange(plan, fingerprint(), outer)) {
-  const std::optional<OuterRule> rule = outer_rule(outer, plan.team().size);
+Gossip::Gossip(Plan& plan, GossipRounds& rounds)
+    : plan_(plan), rounds_(rounds), exchange_(make_exchange(plan, fingerprint())) {
+  const Team& team = plan.team();
+  const std::string_view outer = team.gossip.outer;
+  const std::optional<OuterRule> rule = outer_rule(outer, team.size);
   if (!rule || journal() != nullptr) return;
   common_.emplace(plan.shape(), rule);
-  const Team& team = plan.team();
-  if (team.rank != 0 || team.size == 1) return;
-  const bool is_of_loaded_state = team.gossip.between_neighbours && outer != team.gossip.outer;
-  if (is_of_loaded_state && !is_stable(*rule, team.gossip.mixing, team.mixing_graph())) {
-    team.warn_once(sentence("the loaded state goes on with outer=", outer, ", which may not converge on topology ",
-                            team.mixing_graph().spec(), ". Load the model without that state"));
-  }
-  if (delays_pull(team.gossip.mixing, plan.codec_spec(), plan.shape(), team.gossip.chooses_outer)) {
+  if (team.rank == 0 && team.size > 1 && delays_pull(team.gossip.mixing, plan.codec_spec(), plan.shape())) {
     team.warn_once(sentence("outer=", outer, " may not converge under mixing=", team.gossip.mixing, " with codec ",
                             plan.codec_spec(), ": the method delays the pull towards the neighbours, and momentum ",
                             "then overshoots. Take outer=none, or mixing=choco with int8"));
@@ -88,37 +83,28 @@ Fragments* Gossip::fragments() const noexcept {
   return dynamic_cast<Fragments*>(exchange_.get());
 }
 
-std::uint32_t Gossip::fingerprint_of(const Team& team, std::string_view outer) noexcept {
-  const std::uint64_t parts[] = {fnv1a(team.gossip.mixing.data(), team.gossip.mixing.size()),
-                                 fnv1a(outer.data(), outer.size()), team.topology->fingerprint(),
+std::uint32_t Gossip::fingerprint() const noexcept {
+  const Team& team = plan_.team();
+  const GossipChoice& choice = team.gossip;
+  const std::uint64_t parts[] = {fnv1a(choice.mixing.data(), choice.mixing.size()),
+                                 fnv1a(choice.outer.data(), choice.outer.size()), team.topology->fingerprint(),
                                  static_cast<std::uint64_t>(team.size), team.config.survives ? 1U : 0U};
-  std::uint64_t hash = fnv1a(reinterpret_cast<const char*>(parts), sizeof parts);
-  if (team.gossip.in_fragments()) {
-    const std::uint64_t turns[] = {team.gossip.fragments, team.gossip.late > 0 ? 1U : 0U};
-    hash = fnv1a(reinterpret_cast<const char*>(turns), sizeof turns, hash);
+  return static_cast<std::uint32_t>(fnv1a(reinterpret_cast<const char*>(parts), sizeof parts));
+}
+
+std::uint64_t Gossip::graph() const {
+  const Team& team = plan_.team();
+  const bool has_hosts = mixer() == nullptr || plan_.host_mixing() != nullptr;
+  std::string text = sentence(team.size, ' ', team.config.survives ? 1 : 0, ' ', has_hosts ? plan_.placement() : 0);
+  if (mixer() != nullptr) {
+    // The spec stands for a graph without a fingerprint. A method that survives failures follows other weights.
+    const Topology& vertices = mixing_graph_of(plan_).topology;
+    text += sentence(' ', vertices.fingerprint(), ' ', vertices.fingerprint() == 0 ? vertices.spec() : "");
+    const bool has_fixed_sums = find_gossip_method(team.gossip.mixing).graph.constant && !team.config.survives;
+    if (has_fixed_sums) text += sentence(' ', team.config.weights);
   }
-  return static_cast<std::uint32_t>(hash);
-}
-
-std::uint32_t Gossip::state_fingerprint() const {
-  if (mixer() == nullptr && has_own_state()) return fingerprint() ^ static_cast<std::uint32_t>(plan_.placement());
-  const HostMixing* const hosts = plan_.host_mixing();
-  if (hosts == nullptr || mixer() == nullptr) return fingerprint();
-  const std::span<const int> partners = hosts->partners();
-  const std::string_view spec = hosts->hosts().spec();
-  const std::string_view graph = spec.substr(0, spec.find(":chords="));  // positions() has the chords.
-  std::uint64_t hash = fnv1a(graph.data(), graph.size(), fingerprint() ^ hosts->hosts().fingerprint());
-  hash = fnv1a(reinterpret_cast<const char*>(partners.data()), partners.size_bytes(), hash);
-  if (plan_.shares().is_spread()) ++hash;
-  return static_cast<std::uint32_t>(hash ^ hash >> 32);
-}
-
-std::uint32_t Gossip::positions() const noexcept {
-  const std::span<const int> order = plan_.team().topology->order();
-  const std::uint64_t hosts = plan_.host_mixing() != nullptr ? plan_.placement_of_ranks() : 0;
-  const std::uint64_t chords = mixing_graph_of(plan_).topology.has_chords() ? 1 : 0;
-  const std::uint64_t hash = fnv1a(reinterpret_cast<const char*>(order.data()), order.size_bytes()) ^ hosts ^ chords;
-  return std::max(static_cast<std::uint32_t>(hash ^ hash >> 32), 1U);
+  const std::span<const int> order = depends_on_positions() ? team.topology->order() : std::span<const int>();
+  return fnv1a(reinterpret_cast<const char*>(order.data()), order.size_bytes(), fnv1a(text.data(), text.size()));
 }
 
 bool Gossip::depends_on_positions() const {
@@ -169,7 +155,7 @@ std::size_t Gossip::memory_bytes() const noexcept {
 
 GossipState Gossip::state() {
   GossipState state = exchange_->state();
-  if (common_) state.common.model = &common_->state();
+  if (common_) state.add(*common_);
   return state;
 }
 

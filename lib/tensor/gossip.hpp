@@ -26,8 +26,7 @@ struct GossipRounds {
 class Gossip {
  public:
   /// Throws `argument` if the team's graph does not suit the gossip method. All arguments must outlive the calls.
-  /// `outer` is the spec of the outer optimiser.
-  Gossip(Plan& plan, GossipRounds& rounds, std::string_view outer);
+  Gossip(Plan& plan, GossipRounds& rounds);
 
   /// Makes the exchange of a call of goss_mix that is due. Then the outer optimiser, if there is one, makes its step.
   Task mix(Call& call, const CallData& model, MixStep step);
@@ -42,6 +41,7 @@ class Gossip {
   void add_late_round(MutableBytes model) const noexcept { exchange_->add_late_round(model); }
   void forget_late_exchange() noexcept { exchange_->forget_late_exchange(); }
   [[nodiscard]] bool can_defer() const noexcept { return exchange_->can_defer(); }
+  void hold(ElementRange elements) { exchange_->hold(elements); }
   void commit() { exchange_->commit(); }
   [[nodiscard]] Mixer* mixer() const noexcept { return exchange_->mixer(); }
   [[nodiscard]] MoveJournal* journal() const noexcept { return exchange_->journal(); }
@@ -49,26 +49,19 @@ class Gossip {
   [[nodiscard]] std::size_t memory_bytes() const noexcept;
 
   // What goes into goss_tensor_save.
-  /// Hash of the method, the graph, the outer optimiser, the turns of fragments, and whether the communicator survives
-  /// failures. State that was saved under one fingerprint is of no use under another.
-  [[nodiscard]] std::uint32_t fingerprint() const noexcept { return fingerprint_of(plan_.team(), outer_); }
-  static std::uint32_t fingerprint_of(const Team& team, std::string_view outer) noexcept;
-  /// Whether the state has more than all ranks have in common.
-  [[nodiscard]] bool has_own_state() const { return mixer() != nullptr || !exchange_->state().own.empty(); }
-  /// The same, and where gossip is between hosts also which share of the model this rank mixes, and with whom.
-  [[nodiscard]] std::uint32_t state_fingerprint() const;
-  /// Hash of where all ranks are in the graph, and of its chords. It is the same on all ranks, and never 0.
-  [[nodiscard]] std::uint32_t positions() const noexcept;
-  /// Whether the state has something of certain neighbours, and other positions() would bring other neighbours.
+  /// Hash of all that decides with whom this rank exchanges what. Only common memory is of use under another hash.
+  [[nodiscard]] std::uint64_t graph() const;
+  /// Whether the state has something of certain neighbours, and ranks at other positions would bring other neighbours.
   [[nodiscard]] bool depends_on_positions() const;
   [[nodiscard]] GossipState state();
 
  private:
+  /// Hash of the method, the graph, the outer optimiser, and whether the communicator survives failures.
+  [[nodiscard]] std::uint32_t fingerprint() const noexcept;
   Task compare_rounds(Call& call);
 
   Plan& plan_;
   GossipRounds& rounds_;
-  std::string_view outer_;
   std::unique_ptr<ModelExchange> exchange_;
   std::optional<CommonModel> common_;  // for an outer optimiser after an exchange that takes no outer steps itself
 };

@@ -103,7 +103,7 @@ void LateRounds::forget_late_exchange() noexcept {
 
 GossipState LateRounds::state() {
   GossipState state = rounds_->state();
-  state.own.late_round = result_;
+  state.memory.push_back({"late.round", Memory::Kind::own, result_, size_of(precision_), {0, plan_.shape().count()}});
   return state;
 }
 

@@ -27,6 +27,7 @@ class LateRounds final : public ModelExchange {
   void forget_late_exchange() noexcept override;
   [[nodiscard]] Mixer* mixer() const noexcept override { return rounds_->mixer(); }
   [[nodiscard]] GossipState state() override;
+  void hold(ElementRange elements) override { rounds_->hold(elements); }
   [[nodiscard]] std::optional<std::uint64_t> missing_since(int rank) const override {
     return rounds_->missing_since(rank);
   }

@@ -110,6 +110,12 @@ Task NeighbourExchange::settle_proposals(Call& call) {
   mixer_->settle(proposals_);
 }
 
+GossipState NeighbourExchange::state() {
+  GossipState state;
+  state.add(mixer_->state(), {0, values_.shape.count()});
+  return state;
+}
+
 std::optional<std::uint64_t> NeighbourExchange::missing_since(int rank) const {
   const auto place = missing_since_.find(rank);
   return place == missing_since_.end() ? std::nullopt : std::optional(place->second);

@@ -32,6 +32,7 @@ class NeighbourExchange final : public ModelExchange {
   /// Whether a model may have NaN or Inf.
   [[nodiscard]] bool takes_nonfinite() const noexcept { return nonfinite_may_pass_; }
   [[nodiscard]] Mixer* mixer() const noexcept override { return mixer_.get(); }
+  [[nodiscard]] GossipState state() override;
   [[nodiscard]] std::optional<std::uint64_t> missing_since(int rank) const override;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 

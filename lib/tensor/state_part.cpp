@@ -12,10 +12,12 @@ StatePart::StatePart(Tensor& tensor)
       state(summed.plan().state()),
       elements{0, tensor.shape().count()},
       share(summed.plan().share()),
-      residual(state.residual) {
+      residual(state.residual),
+      mixed(&summed) {
   if (&summed == &tensor) return;
   elements.offset = tensor.role().member->offset;
   owns_codec = tensor.role().bucket->is_first(*tensor.role().member);
+  if (!owns_codec) mixed = &tensor;
   // Where the ranks of a host sum first, this rank has only the elements that lie in its share of the vector.
   const ElementRange kept = share.value_or(ElementRange{0, summed.shape().count()});
   const ElementRange own = kept.within(elements);

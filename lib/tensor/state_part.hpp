@@ -30,6 +30,7 @@ struct StatePart {
   std::optional<ElementRange> share;  ///< The tensor's elements to which `residual` belongs; empty for all of them.
   std::span<float> residual;
   bool owns_codec = true;
+  Tensor* mixed;  ///< Its gossip is saved with the tensor. A bucket's first tensor has the gossip of the vector.
 };
 
 // The next functions do not seal a bucket, which has no residual before its first call.

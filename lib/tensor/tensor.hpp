@@ -5,9 +5,9 @@
 #include <optional>
 #include <string>
 
+#include "lib/checkpoint/loaded_states.hpp"
 #include "lib/config/rules.hpp"
 #include "lib/plan/plan.hpp"
-#include "lib/state/loaded_states.hpp"
 #include "lib/tensor/bucket.hpp"
 #include "lib/tensor/gossip.hpp"
 #include "lib/tensor/weighted_mean.hpp"
@@ -78,11 +78,6 @@ class Tensor {
   /// Null unless the exchanges move a common model. Only the first tensor of a bucket has the journal of the vector.
   [[nodiscard]] MoveJournal* journal() const;
   void forget_gossip();
-  /// The spec of the outer optimiser. It is the configuration's, unless a loaded state has brought another.
-  [[nodiscard]] std::string_view outer() const noexcept { return outer_; }
-  /// Forgets the gossip if the spec differs, and then calls `then`. If that function throws, the former spec and gossip
-  /// are back. The text must outlive the tensor.
-  void set_outer(std::string_view outer, FunctionRef<void()> then = {});
   /// Says that a load or a reset is about to move the tensor to this round.
   void expect_round(std::uint64_t round) noexcept { rounds_.are_compared &= round == plan_.progress().rounds; }
 
@@ -141,7 +136,6 @@ class Tensor {
   bool flushes_ = false;   // The next mix is a flush.
   double share_made_ = 1;  // of the next mix
   GossipRounds rounds_;
-  std::string_view outer_ = team().gossip.outer;
   std::unique_ptr<Gossip> gossip_;
   mutable std::mutex describing_;
   std::string algorithms_of_fragments_;  // describing_ guards this text, which is empty before the first mix.

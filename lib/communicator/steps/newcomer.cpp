@@ -4,9 +4,9 @@
 #include <cstring>
 
 #include "base/progress_bar.hpp"
+#include "lib/checkpoint/load.hpp"
 #include "lib/outer/fragments.hpp"
 #include "lib/team/team_builder.hpp"
-#include "lib/tensor/checkpoint.hpp"
 
 namespace gossamer {
 
@@ -130,7 +130,7 @@ void Newcomer::restore_tensors(std::span<const CarriedTensor> carried) {
   const std::vector<TensorSlot*> slots = training_.comm->tensors().registered();
   const auto codec_of = [](const TensorSlot* slot) { return slot->tensor->plan().registered_codec(); };
   if (std::ranges::equal(carried, slots, {}, &CarriedTensor::codec, codec_of)) {
-    for (std::size_t i = 0; i < slots.size(); ++i) Checkpoint(*slots[i]->tensor).restore(carried[i].state);
+    for (std::size_t i = 0; i < slots.size(); ++i) restore_state(*slots[i]->tensor, carried[i].state);
   } else {
     training_.comm->change_team(team_of_one(training_.config, node_->listener()), carried);
   }

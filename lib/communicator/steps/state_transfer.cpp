@@ -1,7 +1,9 @@
 #include "lib/communicator/steps/state_transfer.hpp"
 
+#include "base/checksum.hpp"
+#include "lib/checkpoint/format.hpp"
+#include "lib/checkpoint/save.hpp"
 #include "lib/outer/move_journal.hpp"
-#include "lib/tensor/checkpoint.hpp"
 
 namespace gossamer {
 
@@ -18,14 +20,21 @@ bool is_mixed(const TensorSlot* slot) {
          slot->tensor->journal() != nullptr;
 }
 
+std::vector<std::byte> bytes_of(const SavedState& state) {
+  const StateWriter writer(state);
+  std::vector<std::byte> bytes(writer.size());
+  writer.write(bytes);
+  return bytes;
+}
+
 /// Adds the common model that this process has followed.
 void complete(group::TensorSnapshot& snapshot, Tensor& tensor) {
   if (tensor.journal() == nullptr || tensor.journal()->checksum() != snapshot.followed) {
     fail(Status::corrupt, "the members have another common model of '", tensor.name(), "'");
   }
-  Snapshot own;
-  const SavedState state = Checkpoint(tensor).snapshot_for_others(own);
-  snapshot.state = SavedState(snapshot.state, tensor.name()).for_newcomer(state.gossip());
+  SavedState state = read_state(snapshot.state, tensor);
+  add_gossip(state, tensor, GossipParts::common);
+  snapshot.state = bytes_of(state);
 }
 
 /// Each tensor's state comes from one member.
@@ -33,13 +42,14 @@ std::vector<group::TensorSnapshot> states_from(std::size_t rank, std::size_t ran
                                                bool has_followed) {
   const std::vector<TensorSlot*> slots = comm.tensors().registered();
   std::vector<group::TensorSnapshot> states;
-  Snapshot own;
   for (std::size_t i = rank; i < slots.size(); i += ranks) {
     Tensor& tensor = *slots[i]->tensor;
-    const SavedState state = Checkpoint(tensor).snapshot_for_others(own);
+    SavedState state = state_of_sums(tensor);
+    std::erase_if(state.arrays, [](const SavedState::Array& each) { return each.name == "residual"; });
     group::TensorSnapshot& snapshot = states.emplace_back(group::TensorSnapshot{tensor.plan().registered_codec(), {}});
     if (has_followed && tensor.journal() != nullptr) snapshot.followed = tensor.journal()->checksum();
-    snapshot.state = state.for_newcomer(snapshot.followed ? Bytes() : state.gossip());
+    if (!snapshot.followed) add_gossip(state, tensor, GossipParts::common);
+    snapshot.state = bytes_of(state);
   }
   return states;
 }
@@ -174,7 +184,7 @@ std::vector<CarriedTensor> StateTransfer::tensors_in(std::span<group::SnapshotCh
     const std::string& name = slot->tensor->name();
     if (!snapshot || place >= snapshot->size()) fail(Status::corrupt, "no state of '", name, "' came");
     if ((*snapshot)[place].followed) complete((*snapshot)[place], *slot->tensor);
-    carried.push_back({(*snapshot)[place].codec, SavedState((*snapshot)[place].state, name)});
+    carried.push_back({(*snapshot)[place].codec, read_state((*snapshot)[place].state, *slot->tensor)});
   }
   return carried;
 }

@@ -3,10 +3,11 @@
 #include <algorithm>
 #include <set>
 
+#include "base/checksum.hpp"
+#include "lib/checkpoint/save.hpp"
 #include "lib/communicator/average/average.hpp"
 #include "lib/outer/fragments.hpp"
 #include "lib/plan/convert.hpp"
-#include "lib/tensor/checkpoint.hpp"
 
 namespace gossamer {
 namespace {
@@ -89,7 +90,7 @@ void StepLog::save_states(const Communicator& comm) {
   if (has_states_) return;
   for (TensorSlot* const slot : comm.tensors().registered()) {
     Copies& copies = copies_[slot];
-    copies.state = Checkpoint(*slot->tensor).snapshot(copies.snapshot);
+    copies.state = snapshot_of(*slot->tensor, copies.snapshot);
     copies.lacks_gossip = true;
     if (can_defer(*slot)) {
       copies.of_gossip = Snapshot();
@@ -103,7 +104,7 @@ void StepLog::save_states(const Communicator& comm) {
 
 void StepLog::save_gossip(const TensorSlot& slot) {
   Copies& copies = copies_.at(&slot);
-  if (copies.lacks_gossip) Checkpoint(*slot.tensor).add_gossip(copies.state.value(), copies.of_gossip);
+  if (copies.lacks_gossip) add_snapshot_of_gossip(copies.state.value(), *slot.tensor, copies.of_gossip);
   copies.lacks_gossip = false;
 }
 
@@ -293,7 +294,7 @@ std::uint64_t StepLog::checksum_of_call_counts(const Communicator& comm) {
   save_states(comm);
   Blob counts;
   for (const TensorSlot* const slot : comm.tensors().registered())
-    append(counts, copies_.at(slot).state.value().header().calls);
+    append(counts, copies_.at(slot).state.value().progress.calls);
   return checksum_of(counts);
 }
 
@@ -305,7 +306,7 @@ void StepLog::change_team(Communicator& comm, std::unique_ptr<Team> team) {
     if (!can_defer(*slot)) save_gossip(*slot);
     const Copies& copies = copies_.at(slot);
     carried.push_back({slot->tensor->plan().registered_codec(), copies.state.value()});
-    if (copies.lacks_gossip) carried.back().common = slot->tensor->gossip()->state().common.model;
+    if (copies.lacks_gossip) carried.back().common = slot->tensor->gossip()->state().model;
   }
   comm.change_team(std::move(team), carried);
 }

@@ -108,7 +108,9 @@ class PushSum final : public WeightedMean {
   void write_note(Note& note) const override { note.weight = weight_.get(); }
   [[nodiscard]] double weight() const noexcept override { return weight_.get(); }
   [[nodiscard]] std::optional<double> given_to(int rank) const noexcept override { return ledger_.given_to(rank); }
-  [[nodiscard]] std::vector<std::span<float>> state() override { return {memory_}; }
+  [[nodiscard]] std::vector<Memory> state() override {
+    return {{"push_sum_weight", Memory::Kind::own, std::as_writable_bytes(std::span(memory_)), sizeof(double)}};
+  }
 
  private:
   void set_weights(const Neighbourhood& around, std::span<const Note> notes) override {

@@ -23,27 +23,17 @@ std::span<const Key> Choco::keys() noexcept {
 
 Choco::Choco(const Options& options, const MixerSetup& setup)
     : CompressingMixer(setup, Sends::scaled_payloads),
-      rest_(allocate_saved(setup.shape.count())),
-      estimate_(allocate_saved(setup.shape.count())),
-      sum_(allocate_saved(setup.shape.count())),
-      step_(options, "gamma", setup, allocate_saved(StepSize::kFloats)) {
+      rest_(allocate_elements("rest")),
+      estimate_(allocate_elements("estimate")),
+      sum_(allocate_elements("sum")),
+      step_(options, "gamma", setup, allocate_value<StepSize::State>("step_size", Memory::Kind::tuning)) {
   if (!setup.survives) return;
   const Neighbourhood around = setup.topology.at(setup.rank, 0);
   for (const Edge& edge : around.in) {
-    const SavedChocoTerm saved{allocate_saved(SavedChocoTerm::kWeightFloats + setup.shape.count()), edge.weight};
-    saved_terms_.push_back(saved);
-    terms_.emplace_back(edge.rank, saved.estimate(), saved.weight());
+    const SavedValue<double> weight = allocate_value<double>(sentence("weight.", edge.rank));
+    terms_.push_back({edge.rank, allocate_elements(sentence("estimate.", edge.rank)), weight});
   }
-  terms_.emplace_back(setup.rank, estimate_, allocate_saved(SavedValue<double>::kFloats));
-}
-
-void Choco::state_loaded() noexcept {
-  if (terms_.empty()) return;
-  const double own_weight = terms_.back().weight.get();
-  put_weights_first(saved_terms_, [&](std::size_t i) {
-    return static_cast<double>(sum_[i]) + static_cast<double>(rest_[i]) -
-           own_weight * static_cast<double>(estimate_[i]);
-  });
+  terms_.push_back({setup.rank, estimate_, allocate_value<double>("weight")});
 }
 
 Choco::Term& Choco::term_of(int rank) noexcept {

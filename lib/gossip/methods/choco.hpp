@@ -2,7 +2,6 @@
 
 #include <vector>
 
-#include "lib/gossip/methods/choco_terms.hpp"
 #include "lib/gossip/methods/compressing_mixer.hpp"
 #include "lib/gossip/methods/step_size.hpp"
 #include "lib/gossip/saved_value.hpp"
@@ -30,8 +29,6 @@ class Choco : public CompressingMixer {
   [[nodiscard]] std::optional<float> proposal() const final { return step_.proposal(); }
   void settle(std::span<const float> proposals) final { step_.settle(proposals); }
   [[nodiscard]] std::string describe() const final { return step_.describe(); }
-  [[nodiscard]] bool has_added_span() const noexcept final { return true; }
-  void state_loaded() noexcept final;
 
   /// The keys of the method's options.
   static std::span<const Key> keys() noexcept;
@@ -53,8 +50,6 @@ class Choco : public CompressingMixer {
  private:
   /// A term of s_i: the estimate of a rank's model and the weight that it has in the sum.
   struct Term {
-    Term(int of_rank, std::span<float> values, std::span<float> place) noexcept
-        : rank(of_rank), estimate(values), weight(place) {}
     int rank;
     std::span<float> estimate;
     SavedValue<double> weight;
@@ -75,7 +70,6 @@ class Choco : public CompressingMixer {
   std::span<float> sum_;       // s_i, rounded
   StepSize step_;
   std::vector<Term> terms_;  // of s_i, if neighbours may fail: one for each in-neighbour, then this rank's own
-  std::vector<SavedChocoTerm> saved_terms_;  // of the in-neighbours
 };
 
 }  // namespace gossamer

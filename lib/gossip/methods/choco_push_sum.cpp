@@ -12,7 +12,7 @@ namespace {
 class ChocoPushSum final : public Choco {
  public:
   ChocoPushSum(const Options& options, const MixerSetup& setup)
-      : Choco(options, setup), weight_(allocate_saved(SavedValue<double>::kFloats)) {
+      : Choco(options, setup), weight_(allocate_value<double>("push_sum_weight")) {
     weight_.set(1);
   }
 

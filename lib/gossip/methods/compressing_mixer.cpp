@@ -39,15 +39,21 @@ std::size_t CompressingMixer::capacity() const noexcept {
   return sizeof(float) + std::max(codec_streams_.own->capacity(), values);
 }
 
-std::span<float> CompressingMixer::allocate_saved(std::size_t count) {
-  saved_.emplace_back(count);
-  return saved_.back();
+std::span<float> CompressingMixer::allocate_saved(Memory memory, std::size_t count) {
+  const std::span<float> floats = saved_.emplace_back(count);
+  memory.bytes = std::as_writable_bytes(floats);
+  named_.push_back(std::move(memory));
+  return floats;
 }
 
-std::vector<std::span<float>> CompressingMixer::state() {
-  std::vector<std::span<float>> all(saved_.begin(), saved_.end());
-  all.push_back(codec_streams_.own->state());
-  for (const auto& stream : codec_streams_.theirs) all.push_back(stream->state());
+std::vector<Memory> CompressingMixer::state() {
+  std::vector<Memory> all = named_;
+  const auto add = [&](std::string name, PayloadStream& stream) {
+    if (stream.state().empty()) return;
+    all.push_back({std::move(name), Memory::Kind::warm_start, std::as_writable_bytes(stream.state())});
+  };
+  add("codec", *codec_streams_.own);
+  for (std::size_t j = 0; j < codec_streams_.theirs.size(); ++j) add(sentence("codec.", j), *codec_streams_.theirs[j]);
   return all;
 }
 

@@ -6,6 +6,7 @@
 #include "lib/gossip/mixer.hpp"
 #include "lib/gossip/payload_stream.hpp"
 #include "lib/gossip/registry.hpp"
+#include "lib/gossip/saved_value.hpp"
 
 namespace gossamer {
 
@@ -30,7 +31,7 @@ class CompressingMixer : public Mixer {
   void begin(const GossipRound& round) final;
   Bytes encode(std::size_t message, MutableBytes slot) final;
   void receive(std::size_t message, std::span<const Bytes> payloads) final;
-  [[nodiscard]] std::vector<std::span<float>> state() final;
+  [[nodiscard]] std::vector<Memory> state() final;
   [[nodiscard]] bool learns_from_neighbours() const noexcept final { return !codec_streams_.senders.empty(); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
@@ -78,8 +79,16 @@ class CompressingMixer : public Mixer {
   [[nodiscard]] std::span<float> vector() noexcept { return vector_; }
   /// With scaled payloads: the chunk's values, which stay until the next message.
   [[nodiscard]] std::span<const float> values_of(const DecodedChunk& chunk);
-  /// For constructors: `count` floats of the method's own, at first 0, that are saved with the tensor.
-  std::span<float> allocate_saved(std::size_t count);
+  // For constructors. These functions return memory of the method's own, at first 0, that is saved with the tensor.
+  /// A float for each element.
+  std::span<float> allocate_elements(std::string name) {
+    return allocate_saved({std::move(name), Memory::Kind::elements, {}}, vector_.size());
+  }
+  template <typename T>
+  SavedValue<T> allocate_value(std::string name, Memory::Kind kind = Memory::Kind::own) {
+    const std::size_t width = std::is_floating_point_v<T> ? sizeof(T) : 1;
+    return SavedValue<T>(allocate_saved({std::move(name), kind, {}, width}, SavedValue<T>::kFloats));
+  }
   /// In prepare(), with `Sends::payloads_or_values`: whether this round sends the vector uncompressed.
   void send_uncompressed(bool uncompressed) noexcept { uncompressed_ = uncompressed; }
 
@@ -93,6 +102,7 @@ class CompressingMixer : public Mixer {
   [[nodiscard]] const Streams& streams() const noexcept { return uncompressed_ ? identity_streams_ : codec_streams_; }
   [[nodiscard]] PayloadStream& stream_from(int sender) const noexcept;
   float scale_of(std::size_t message);
+  std::span<float> allocate_saved(Memory memory, std::size_t count);
 
   Sends sends_;
   Streams codec_streams_;
@@ -101,6 +111,7 @@ class CompressingMixer : public Mixer {
   std::vector<float> vector_;
   std::vector<float> decoded_;             // a chunk of vector_ as receivers decode it, with Sends::scaled_payloads
   std::vector<std::vector<float>> saved_;  // see allocate_saved()
+  std::vector<Memory> named_;              // It refers to saved_.
 };
 
 }  // namespace gossamer

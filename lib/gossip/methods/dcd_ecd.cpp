@@ -18,9 +18,9 @@ class Replicas : public CompressingMixer {
  public:
   explicit Replicas(const MixerSetup& setup)
       : CompressingMixer(setup, Sends::payloads_or_values),
-        replica_(allocate_saved(setup.shape.count())),
-        sum_(allocate_saved(setup.shape.count())),
-        rounds_(allocate_saved(SavedValue<std::uint64_t>::kFloats)) {
+        replica_(allocate_elements("replica")),
+        sum_(allocate_elements("sum")),
+        rounds_(allocate_value<std::uint64_t>("rounds")) {
     rounds_.set(0);
   }
 

@@ -30,8 +30,8 @@ class DeepSqueeze final : public CompressingMixer {
  public:
   DeepSqueeze(const Options& options, const MixerSetup& setup)
       : CompressingMixer(setup, Sends::scaled_payloads),
-        error_(allocate_saved(setup.shape.count())),
-        step_(options, "eta", setup, allocate_saved(StepSize::kFloats)),
+        error_(allocate_elements("error")),
+        step_(options, "eta", setup, allocate_value<StepSize::State>("step_size", Memory::Kind::tuning)),
         change_(setup.shape.count()),
         warning_(warning_of_deepsqueeze(setup)) {}
 

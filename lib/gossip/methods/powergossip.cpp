@@ -70,9 +70,12 @@ class PowerGossip final : public Mixer {
     }
   }
 
-  [[nodiscard]] std::vector<std::span<float>> state() override {
-    std::vector<std::span<float>> all;
-    for (Link& link : links_) all.emplace_back(link.memory);
+  [[nodiscard]] std::vector<Memory> state() override {
+    std::vector<Memory> all;
+    for (Link& link : links_) {
+      const MutableBytes basis = std::as_writable_bytes(std::span(link.memory));
+      all.push_back({sentence("basis.", link.neighbour), Memory::Kind::warm_start, basis});
+    }
     return all;
   }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override {

@@ -33,7 +33,7 @@ float step_size_by_sample(const MixerSetup& setup) {
 }  // namespace
 
 /// The graph of all rounds is connected, so every period of a window brings the news to one more rank at least.
-StepSize::StepSize(const Options& options, std::string_view key, const MixerSetup& setup, std::span<float> memory)
+StepSize::StepSize(const Options& options, std::string_view key, const MixerSetup& setup, SavedValue<State> memory)
     : fixed_(options.text(key) == "auto" ? 0.0F : static_cast<float>(options.real_above(key, 0, 1))),
       window_(std::max(kShortestWindow, static_cast<std::uint64_t>(setup.topology.size()) * setup.topology.period())),
       state_(memory) {

@@ -46,11 +46,9 @@ class StepSize {
     double drift = 0;                ///< and of what the caller has added to the model
     LengthSketch model;              ///< as it was after the last round
   };
-  static constexpr std::size_t kFloats = SavedValue<State>::kFloats;
 
-  /// The option `key` is "auto" or a number in (0, 1]. `memory`: kFloats floats that outlive this object, for the
-  /// State.
-  StepSize(const Options& options, std::string_view key, const MixerSetup& setup, std::span<float> memory);
+  /// The option `key` is "auto" or a number in (0, 1].
+  StepSize(const Options& options, std::string_view key, const MixerSetup& setup, SavedValue<State> memory);
 
   /// γ; 0 before the ranks have agreed.
   [[nodiscard]] float value() const noexcept { return state_.get().gamma; }

@@ -2,8 +2,8 @@
 
 #include <array>
 
+#include "base/checksum.hpp"
 #include "base/sentence.hpp"
-#include "lib/state/saved_state.hpp"
 
 namespace gossamer::faults {
 namespace {

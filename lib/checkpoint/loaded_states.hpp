@@ -1,10 +1,9 @@
 #pragma once
 
 #include <cstdint>
-#include <string_view>
 #include <vector>
 
-#include "lib/state/saved_state.hpp"
+#include "lib/checkpoint/state.hpp"
 
 namespace gossamer {
 
@@ -26,28 +25,25 @@ class LoadedStates {
 
   /// What to take from a state. `calls`: those that the tensor has made. Throws `mismatch` if another part is of
   /// another step.
-  [[nodiscard]] Use use_of(const SavedState& state, const SavedState::Origin& origin, std::string_view tensor,
-                           std::uint64_t calls) const;
+  [[nodiscard]] Use use_of(const SavedState& state, std::uint64_t calls) const;
   /// The state has been taken so.
-  void add(const SavedState& state, const SavedState::Origin& origin, Use use, std::uint64_t calls);
+  void add(const SavedState& state, Use use, std::uint64_t calls);
   void forget() noexcept { loaded_.clear(); }
 
-  /// The rank to which the residual of this state falls, if it says whose it is.
-  [[nodiscard]] int residual_owner_of(const SavedState::Origin& origin) const noexcept {
-    return origin.ranks > 0 ? origin.rank % ranks_ : rank_;
-  }
+  /// The rank to which the residual of a saving rank falls.
+  [[nodiscard]] int residual_owner_of(int saver) const noexcept { return saver % ranks_; }
 
  private:
-  /// Tells the states of a step from each other.
-  static std::uint64_t id_of(const SavedState& state, const SavedState::Origin& origin) noexcept {
-    return origin.ranks > 0 ? static_cast<std::uint64_t>(origin.rank) : state.checksum();
-  }
+  struct First {
+    int rank = 0;
+    int ranks = 0;
+    Progress progress;
+  };
 
   int rank_;
   int ranks_;
   std::vector<std::uint64_t> loaded_;  // the ids of the states; empty: none whose residual another one could add to
-  SavedState::Header header_;          // of the first of them
-  SavedState::Origin origin_;          // likewise
+  First first_;                        // of these states
   std::uint64_t calls_ = 0;            // that the tensor had made when the last of them was loaded
 };
 

@@ -45,7 +45,8 @@ set(slow_sources ${test_sources})
 set(quick_sources ${test_sources})
 list(FILTER slow_sources INCLUDE REGEX "/(${slow}|[^/]*large[^/]*)_test[.]cpp$")
 list(REMOVE_ITEM quick_sources ${slow_sources})
-list(APPEND quick_sources compress/codec_cases.cpp compat/released_states.cpp convergence/language_model.cpp)
+list(APPEND quick_sources compress/codec_cases.cpp compat/released_states.cpp convergence/language_model.cpp
+  support/saved_states.cpp)
 list(APPEND slow_sources fuzz/parsers.cpp fuzz/user_inputs.cpp)
 add_library(quick_cases OBJECT support/matrices.cpp)
 add_library(slow_cases OBJECT)
@@ -85,7 +86,7 @@ target_link_libraries(gossamer_tests PRIVATE quick_cases slow_cases test_main go
 add_dependencies(gossamer_tests gossamer_quick_tests)
 # The bits and the traps that must not depend on the compiler, for scripts/versions/compilers.sh.
 add_executable(golden_tests EXCLUDE_FROM_ALL compress/golden_test.cpp compress/codec_cases.cpp compat/released_test.cpp
-  compat/released_states.cpp compress/codec_traps_test.cpp lib/gossip/gossip_traps_test.cpp)
+  compat/released_states.cpp support/saved_states.cpp compress/codec_traps_test.cpp lib/gossip/gossip_traps_test.cpp)
 target_link_libraries(golden_tests PRIVATE test_main gossamer_core)
 target_compile_options(golden_tests PRIVATE -O0)
 # libfuzzer.cpp replaces net/spare_memory.cpp, whose object the linker then does not take from the static library.

@@ -176,7 +176,6 @@ class Migration {
   [[nodiscard]] bool add_common_parts(const std::optional<OuterRule>& rule, std::span<const Piece> fragments);
   void add_numbers(std::string name, ElementRange elements, std::size_t count);
   void add_method(Graph graph);
-  void put_weights_first();
   [[nodiscard]] std::vector<Memory> isotropic_memory(const std::optional<OuterRule>& rule) const;
   [[nodiscard]] bool add_fragments(std::span<const Piece> fragments, const std::vector<Memory>& isotropic,
                                    std::size_t shares, std::size_t place);
@@ -520,36 +519,12 @@ void Migration::add_method(Graph graph) {
   ByteReader reader(gossip_);
   for (const Memory& each : std::span(then.memory).subspan(lacks_rest ? 1 : 0))
     state_.add(each.name, reader.take(each.bytes.size()), each.width, each.elements);
-  if (team_.config.survives && choice.mixing.starts_with("choco")) put_weights_first();
+  if (team_.config.survives && choice.mixing.starts_with("choco"))
+    put_weights_first(state_, vertices.topology.at(vertices.vertex, 0));
   if (header_.positions == 0 && !has_shares && mixed_.gossip()->depends_on_positions()) {
     team_.warn_once(sentence("the loaded state of mixing=", choice.mixing, " is of an earlier version, and does not ",
                              "name its neighbours. If other ranks share a host now than then, the models may never ",
                              "meet: load the model without that state"));
-  }
-}
-
-void Migration::put_weights_first() {
-  const auto array = [&](const std::string& name) {
-    return std::ranges::find(state_.arrays, name, &SavedState::Array::name);
-  };
-  const MixingGraph vertices = mixing_graph_of(mixed_.plan());
-  const Neighbourhood around = vertices.topology.at(vertices.vertex, 0);
-  const Bytes estimate = array("method.estimate")->bytes();
-  std::vector<ChocoOrder::Term> terms;
-  for (const Edge& edge : around.in)
-    terms.push_back(
-        {{array(sentence("method.weight.", edge.rank))->data, sizeof(double) + estimate.size()}, edge.weight});
-  const Bytes sum = array("method.sum")->bytes();
-  const Bytes rest = state_.find("method.rest") != nullptr ? array("method.rest")->bytes() : Bytes();
-  const auto own_weight = ByteReader(array("method.weight")->bytes()).get<double>();
-  const auto at = [](Bytes floats, std::size_t i) {
-    return floats.empty() ? 0 : static_cast<double>(ByteReader(floats.subspan(i * sizeof(float))).get<float>());
-  };
-  const auto of_neighbours = [&](std::size_t i) { return at(sum, i) + at(rest, i) - own_weight * at(estimate, i); };
-  if (!ChocoOrder(terms, of_neighbours).has_weights_last()) return;
-  for (std::size_t j = 0; j < terms.size(); ++j) {
-    array(sentence("method.estimate.", around.in[j].rank))->data = terms[j].bytes.data();
-    array(sentence("method.weight.", around.in[j].rank))->data = terms[j].bytes.data() + estimate.size();
   }
 }
 
@@ -595,6 +570,29 @@ bool Migration::add_fragments(std::span<const Piece> fragments, const std::vecto
 }
 
 }  // namespace
+
+void put_weights_first(SavedState& state, const Neighbourhood& around) {
+  const auto array = [&](const std::string& name) {
+    return std::ranges::find(state.arrays, name, &SavedState::Array::name);
+  };
+  const Bytes estimate = array("method.estimate")->bytes();
+  std::vector<ChocoOrder::Term> terms;
+  for (const Edge& edge : around.in)
+    terms.push_back(
+        {{array(sentence("method.weight.", edge.rank))->data, sizeof(double) + estimate.size()}, edge.weight});
+  const Bytes sum = array("method.sum")->bytes();
+  const Bytes rest = state.find("method.rest") != nullptr ? array("method.rest")->bytes() : Bytes();
+  const auto own_weight = ByteReader(array("method.weight")->bytes()).get<double>();
+  const auto at = [](Bytes floats, std::size_t i) {
+    return floats.empty() ? 0 : static_cast<double>(ByteReader(floats.subspan(i * sizeof(float))).get<float>());
+  };
+  const auto of_neighbours = [&](std::size_t i) { return at(sum, i) + at(rest, i) - own_weight * at(estimate, i); };
+  if (!ChocoOrder(terms, of_neighbours).has_weights_last()) return;
+  for (std::size_t j = 0; j < terms.size(); ++j) {
+    array(sentence("method.estimate.", around.in[j].rank))->data = terms[j].bytes.data();
+    array(sentence("method.weight.", around.in[j].rank))->data = terms[j].bytes.data() + estimate.size();
+  }
+}
 
 bool is_earlier_state(Bytes bytes) noexcept {
   const std::uint64_t magic = bytes.size() < sizeof(std::uint64_t) ? 0 : ByteReader(bytes).get<std::uint64_t>();

@@ -107,6 +107,18 @@ std::size_t kept_results(const ReleasedCase& each) {
   return each.call == "allreduce" ? 1 : static_cast<std::size_t>(each.ranks);
 }
 
+template <typename Body>
+void on_ranks_of(const ReleasedCase& each, const std::string& more, const Body& body) {
+  ThreadGroup group(each.ranks);
+  run_ranks(each.ranks, [&](int rank) {
+    const int per_host = (each.ranks + each.hosts - 1) / each.hosts;
+    if (each.hosts > 1) expect(move_to_host(sentence("host", rank / per_host)), "no host names for threads");
+    const CommHandle comm =
+        make_comm(group, rank, sentence("transport=inproc min_compress=0 seed=11 ", each.config, " ", more));
+    body(comm.get(), static_cast<std::size_t>(rank));
+  });
+}
+
 }  // namespace
 
 std::vector<ReleasedCase> cases_to_release() {
@@ -228,15 +240,19 @@ std::vector<std::vector<float>> run_released(ReleasedCase& each, const std::stri
   const bool writes = each.states.empty();
   if (writes) each.states.resize(static_cast<std::size_t>(each.ranks));
   std::vector<std::vector<float>> results(static_cast<std::size_t>(each.ranks));
-  ThreadGroup group(each.ranks);
-  run_ranks(each.ranks, [&](int rank) {
-    const int per_host = (each.ranks + each.hosts - 1) / each.hosts;
-    if (each.hosts > 1) expect(move_to_host(sentence("host", rank / per_host)), "no host names for threads");
-    const CommHandle comm =
-        make_comm(group, rank, sentence("transport=inproc min_compress=0 seed=11 ", each.config, " ", more));
-    results[static_cast<std::size_t>(rank)] = run_released_rank(each, comm.get(), writes);
-  });
+  on_ranks_of(each, more,
+              [&](goss_comm* comm, std::size_t rank) { results[rank] = run_released_rank(each, comm, writes); });
   return results;
+}
+
+std::vector<std::vector<std::byte>> saved_again(const ReleasedCase& each, const std::string& more) {
+  std::vector<std::vector<std::byte>> states(each.states.size());
+  on_ranks_of(each, more, [&](goss_comm* comm, std::size_t rank) {
+    const TensorHandle tensor = tensor_of(each, comm);
+    load(tensor.get(), each.states[rank]);
+    states[rank] = save(tensor.get());
+  });
+  return states;
 }
 
 }  // namespace gossamer::test

@@ -40,4 +40,7 @@ std::vector<std::vector<float>> run_released(ReleasedCase& each, const std::stri
 /// One rank's part of run_released(). If the rank `writes`, `states` must have a place for each rank.
 std::vector<float> run_released_rank(ReleasedCase& each, goss_comm* comm, bool writes);
 
+/// The states that the ranks save right after they have loaded those of the case.
+std::vector<std::vector<std::byte>> saved_again(const ReleasedCase& each, const std::string& more);
+
 }  // namespace gossamer::test

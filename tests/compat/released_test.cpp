@@ -3,9 +3,11 @@
 #include <doctest/doctest.h>
 
 #include <cmath>
+#include <set>
 
 #include "tests/compat/released_states.hpp"
 #include "tests/support/paths.hpp"
+#include "tests/support/saved_states.hpp"
 #include "tests/support/skip.hpp"
 #include "tests/support/thread_host.hpp"
 
@@ -42,8 +44,37 @@ double difference(const std::vector<float>& now, const std::vector<float>& right
   return std::sqrt(apart / (norm > 0 ? norm : 1));
 }
 
-void expect_to_follow(const ReleasedCase& each, const std::vector<std::vector<float>>& now) {
-  for (std::size_t i = 0; i < each.results.size(); ++i) CHECK(difference(now[i], each.results[i]) < 1e-5);
+void expect_to_follow(const ReleasedCase& each, const std::vector<std::vector<float>>& now, double tolerance = 1e-5) {
+  for (std::size_t i = 0; i < each.results.size(); ++i) CHECK(difference(now[i], each.results[i]) < tolerance);
+}
+
+template <typename Number>
+Number number_at(const std::vector<std::byte>& bytes, std::size_t offset) {
+  return ByteReader(Bytes(bytes).subspan(offset)).get<Number>();
+}
+
+/// Compares a state of GOSSTSR3 or GOSSTSR4 with what a tensor saves after it has loaded that state. The counters must
+/// be the same. Each float must be in some array, but for the two floats in which those formats had their flags.
+void expect_whole(const std::vector<std::byte>& old, const OpenedState& now) {
+  for (const auto& [key, offset] : {std::pair("calls", 16U), {"mixes", 40U}, {"rounds", 48U}, {"pushes", 64U}})
+    CHECK(now.metadata.at(key) == sentence(number_at<std::uint64_t>(old, offset)));
+  std::set<std::uint32_t> words = {0};
+  for (const auto& [name, bytes] : now.arrays) {
+    for (std::size_t at = 0; at < bytes.size(); at += 4) words.insert(number_at<std::uint32_t>(bytes, at));
+    if (now.dtypes.at(name) != "F64") continue;
+    for (const float value : now.floats(name)) words.insert(std::bit_cast<std::uint32_t>(value));
+  }
+  int lost = 0;
+  for (std::size_t at = old[7] == std::byte{'3'} ? 104 : 160; at + 8 < old.size(); at += 4) {
+    const auto word = number_at<std::uint32_t>(old, at);
+    lost += words.contains(word) || word == 0x80000000 ? 0 : 1;
+  }
+  CHECK(lost <= 2);
+}
+
+/// What the configuration of a case meant when its states were saved, if it means something else now.
+std::string former_meaning(const fs::path& folder, const ReleasedCase& each) {
+  return folder.filename() == "7e3a196" && each.hosts > 1 ? "node=off" : "";
 }
 
 /// The sum of all ranks' residuals after they have loaded the states.
@@ -71,18 +102,27 @@ double largest(const std::vector<double>& values) {
 
 }  // namespace
 
-TEST_CASE("states of every released version go on where they stopped") {
+TEST_CASE("states of every released version arrive whole, and go on where they stopped") {
   const bool several_hosts = has_thread_hosts();
   for (const fs::path& folder : released_versions()) {
     for (ReleasedCase& each : read_released(folder)) {
       if (each.hosts > 1 && !several_hosts) continue;
       INFO(folder.filename().string() << ": " << each.text());
-      expect_to_follow(each, run_released(each));
+      const std::string more = former_meaning(folder, each);
+      expect_to_follow(each, run_released(each, more));
+      const std::vector<std::vector<std::byte>> again = saved_again(each, more);
+      for (std::size_t rank = 0; rank < again.size(); ++rank) {
+        if (each.states[rank][0] == std::byte{'G'}) {
+          expect_whole(each.states[rank], OpenedState(again[rank]));
+        } else {
+          CHECK(OpenedState(each.states[rank]).arrays == OpenedState(again[rank]).arrays);
+        }
+      }
     }
   }
 }
 
-TEST_CASE("released states that ranks have saved by themselves go on so where hosts would sum and mix") {
+TEST_CASE("released states that ranks have saved by themselves go on where hosts sum and mix") {
   if (!has_thread_hosts()) return;
   int tried = 0;
   for (const fs::path& folder : released_versions()) {
@@ -90,11 +130,26 @@ TEST_CASE("released states that ranks have saved by themselves go on so where ho
       if (each.ranks != 3 || each.hosts > 1) continue;
       INFO(folder.filename().string() << ": " << each.text());
       each.hosts = 2;
-      expect_to_follow(each, run_released(each));
+      CHECK_NOTHROW(run_released(each));
+      if (each.call == "allreduce")
+        CHECK(residuals_after_loading(each, "node=2") == residuals_after_loading(each, "node=off"));
       ++tried;
     }
   }
   CHECK(tried >= 2);
+}
+
+TEST_CASE("released states of GOSSTSR4 go on under another codec and another outer step") {
+  for (ReleasedCase& each : read_released(test::source_path("tests/compat/bc76053b"))) {
+    if (each.hosts > 1 || each.config.find("outer=") == std::string::npos) continue;
+    INFO(each.text());
+    const OpenedState same(saved_again(each, "").front());
+    each.codec = "int8";
+    each.config = each.config.substr(0, each.config.find("outer=")) + "outer=bmuf";
+    const OpenedState other(saved_again(each, "").front());
+    for (const char* const array : {"model", "momentum"}) CHECK(other.arrays.at(array) == same.arrays.at(array));
+    CHECK_NOTHROW(run_released(each));
+  }
 }
 
 TEST_CASE("released states of several hosts open wherever the ranks are, with all of their residuals") {

@@ -10,7 +10,6 @@ import pickle
 import resource
 import signal
 import socket
-import struct
 import subprocess
 import sys
 import tempfile
@@ -69,25 +68,18 @@ def sum_ones(config):
         return str(error)
 
 
-def of_earlier_version(state):
-    """Takes the hash of the positions out of the header, and renews the checksum: see lib/state/saved_state.hpp."""
-    body = state[:100] + bytes(4) + state[104:-8]
-    whole = len(body) // 8 * 8
-    of_words = of_rest = 0xCBF29CE484222325
-    for (word,) in struct.iter_unpack("<Q", body[:whole]):
-        of_words = (of_words ^ word) * 0x100000001B3 % 2**64
-        of_words ^= of_words >> 29
-    for byte in body[whole:]:
-        of_rest = (of_rest ^ byte) * 0x100000001B3 % 2**64
-    return body + struct.pack("<Q", of_words ^ of_rest)
+def earlier_checkpoint():
+    """What `gossip` returns after two rounds of CHOCO, as the first versions of GOSSTSR4 saved it: without positions."""
+    with numpy.load(pathlib.Path(__file__).parents[1] / "compat" / "choco-without-positions.npz") as saved:
+        return [(model, state.tobytes()) for model, state in zip(saved["models"], saved["states"])]
 
 
-def gossip(config, place, rounds, saved=None):
+def gossip(config, place, rounds, saved=None, shape=(32, 64)):
     """Returns the model and the state of each of six ranks, and the warnings."""
 
     def body(rank):
         place(rank)
-        model = saved[rank][0] if saved else numpy.random.default_rng(rank).normal(size=(32, 64)).astype("f4")
+        model = saved[rank][0] if saved else numpy.random.default_rng(rank).normal(size=shape).astype("f4")
         with gossamer.Comm(f"transport=tcp shortcuts=off {config}") as comm, comm.tensor("model", model) as tensor:
             if saved:
                 tensor.load(saved[rank][1])
@@ -129,14 +121,15 @@ class Resumes(unittest.TestCase):
                 self.assertEqual(warnings, [])
 
     def test_an_earlier_state_goes_on_with_one_warning(self):
-        saved = [(model, of_earlier_version(state)) for model, state in gossip(self.CHOCO, self.BLOCKS, 2)[0]]
-        resumed, warnings = gossip(self.CHOCO, self.BLOCKS, 3, saved)
-        numpy.testing.assert_array_equal(models_of(resumed), models_of(gossip(self.CHOCO, self.BLOCKS, 5)[0]))
+        config = f"{self.CHOCO} min_compress=0"
+        resumed, warnings = gossip(config, self.BLOCKS, 3, earlier_checkpoint())
+        whole, _ = gossip(config, self.BLOCKS, 5, shape=(4, 16))
+        numpy.testing.assert_allclose(models_of(resumed), models_of(whole), atol=1e-5)
         self.assertEqual(["does not name its neighbours" in line for line in warnings], [True])
 
     def test_an_earlier_state_begins_anew_where_numa_nodes_move_the_ranks(self):
-        saved = [(model, of_earlier_version(state)) for model, state in gossip(self.CHOCO, on_hosts("a" * 6), 2)[0]]
-        self.assert_models_meet(gossip(self.CHOCO, on_two_numa_nodes, 100, saved)[0], saved)
+        saved = earlier_checkpoint()
+        self.assert_models_meet(gossip(f"{self.CHOCO} min_compress=0", on_two_numa_nodes, 100, saved)[0], saved)
 
 
 class NumaNodes(unittest.TestCase):

@@ -8,10 +8,10 @@
 #include <numeric>
 #include <set>
 
+#include "base/checksum.hpp"
 #include "compress/codec.hpp"
 #include "lib/config/config.hpp"
 #include "lib/pool/saved_pool.hpp"
-#include "lib/state/saved_state.hpp"
 #include "tests/compat/released_states.hpp"
 #include "tests/fuzz/script.hpp"
 #include "tests/support/paths.hpp"
@@ -82,8 +82,17 @@ void expect_mixing_matrix(const Topology& graph) {
   }
 }
 
+/// This version's cases get their states when they are first used. The others have states of the earlier formats.
 std::vector<ReleasedCase>& cases_with_states() {
-  static std::vector<ReleasedCase> cases = cases_to_release();
+  static std::vector<ReleasedCase> cases = [] {
+    std::vector<ReleasedCase> all = cases_to_release();
+    for (const std::string version : {"ab5ef08", "217092a-clang", "bc76053b"}) {
+      for (ReleasedCase& each : read_released(source_path("tests/compat/" + version))) {
+        if (each.call == "mix") all.push_back(std::move(each));
+      }
+    }
+    return all;
+  }();
   return cases;
 }
 
@@ -178,8 +187,7 @@ std::vector<Input> some_states() {
   std::vector<Input> scripts;
   for (std::size_t number = 0; number < cases_with_states().size(); ++number) {
     Input& script = scripts.emplace_back(1, static_cast<std::byte>(number));
-    add_move(script, offsetof(SavedState::Header, calls), 0, bytes_in(std::uint64_t{3}));
-    add_move(script, sizeof(SavedState::Header) + offsetof(SavedState::Origin, ranks), 0, bytes_in(std::int32_t{2}));
+    add_move(script, 232, 3, bytes_in(' '));  // Most states have an array there, or the spaces behind their header.
   }
   return scripts;
 }

@@ -33,7 +33,6 @@ REFUSED_WITHOUT = [
     (f"call={GROUPS}", "on_failure=shrink"),
     ("fragments", "every mixing=mean"),
     ("late", "mixing=mean|average|push-sum"),
-    ("outer=auto", "mixing mixing!=mean"),
     ("period", "every"),
     ("outer=iso|adaptive|unblended", "mixing=mean"),
     ("mixing=mean", "codec!=signsgd|signum|dgc|sgc"),

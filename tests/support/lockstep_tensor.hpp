@@ -2,7 +2,9 @@
 
 #include <deque>
 
-#include "lib/tensor/checkpoint.hpp"
+#include "lib/checkpoint/format.hpp"
+#include "lib/checkpoint/load.hpp"
+#include "lib/checkpoint/save.hpp"
 #include "tests/support/library_cases.hpp"
 #include "tests/support/lockstep.hpp"
 
@@ -55,9 +57,10 @@ class LockstepTensor {
     return lockstep_.run(homes_, [this](int rank) { return attempt(static_cast<std::size_t>(rank)); });
   }
   std::vector<std::byte> state(std::size_t rank) {
-    const Checkpoint checkpoint(tensors[rank]);
-    std::vector<std::byte> bytes(checkpoint.bytes());
-    checkpoint.save(bytes);
+    const SavedState saved = state_of(tensors[rank]);
+    const StateWriter writer(saved);
+    std::vector<std::byte> bytes(writer.size());
+    writer.write(bytes);
     return bytes;
   }
   [[nodiscard]] bool all_return(Status status) const {

@@ -88,7 +88,7 @@ TEST_CASE("a tensor is left uncompressed for what its calls send: half=on sends 
   CHECK(spec_for("powersgd:rank=20,half=on") == "powersgd:rank=20,half=on");
 }
 
-TEST_CASE("tensors that their communicator's codec would not shrink take the states that they had under that codec") {
+TEST_CASE("tensors that their communicator's codec would not shrink get the residuals that they had under that codec") {
   struct Case {
     std::string codec, config;
     Dims dims;
@@ -107,18 +107,19 @@ TEST_CASE("tensors that their communicator's codec would not shrink take the sta
         return data;
       };
       std::vector<std::byte> state;
-      std::vector<float> expected;
+      std::vector<float> residual;
       {
         const CommHandle comm = make_comm(group, rank, config);
         const TensorHandle tensor = make_tensor(comm.get(), "w", each.dims, each.codec);
         call(tensor.get(), 0);
         state = save(tensor.get());
-        expected = call(tensor.get(), 1);
+        residual = residual_of(tensor.get(), count_of(each.dims));
       }
       const CommHandle comm = make_comm(group, rank, config + " codec=" + each.codec);
       const TensorHandle tensor = make_common(comm.get(), "w", each.dims);
       ok(goss_tensor_load(tensor.get(), state.data(), state.size()), "load");
-      expect(same_bits(call(tensor.get(), 1), expected), "the state goes on differently");
+      expect(residual_of(tensor.get(), count_of(each.dims)) == residual, "the residual has not arrived");
+      call(tensor.get(), 1);
     });
   }
 }

@@ -7,6 +7,7 @@
 #include <latch>
 
 #include "lib/api/guard.hpp"
+#include "lib/checkpoint/format.hpp"
 #include "lib/communicator/steps/newcomer.hpp"
 #include "lib/plan/sums/sum_transcript.hpp"
 #include "tests/support/members.hpp"
@@ -100,9 +101,12 @@ TEST_CASE("a change of the team that fails leaves the residuals where a checkpoi
   const std::array tensors = {make_tensor(comm.get(), "a", {kCount}, ""), make_tensor(comm.get(), "b", {kCount}, "")};
   for (const TensorHandle& each : tensors) ok(goss_tensor_set_residual(each.get(), gradient_of(0).data()), "set");
   const std::array before = {save(tensors[0].get()), save(tensors[1].get())};
-  const CarriedTensor first{slot_of(tensors[0].get()).tensor->plan().registered_codec(), {before[0], "a"}};
+  Tensor& tensor = *slot_of(tensors[0].get()).tensor;
+  CarriedTensor first{tensor.plan().registered_codec(), read_state(before[0], tensor)};
+  const CarriedTensor fitting = first;
+  ++first.state.arrays.front().elements.count;
   Communicator& inner = *comm->communicator;
-  CHECK_THROWS_AS(inner.change_team(team_of_one(inner.team().config, nullptr), std::array{first, first}), Error);
+  CHECK_THROWS_AS(inner.change_team(team_of_one(inner.team().config, nullptr), std::array{fitting, first}), Error);
   CHECK(std::array{save(tensors[0].get()), save(tensors[1].get())} == before);
 }
 

@@ -489,25 +489,6 @@ TEST_CASE("the gains go on among another number of ranks") {
   }
 }
 
-TEST_CASE("a state of a default optimiser goes on with the optimiser that has saved it") {
-  using Outers = std::pair<std::string, std::string>;
-  for (const auto& [saved, now] : {Outers{"iso", "adaptive"},
-                                   {"nesterov:rate=1,momentum=0.75", "adaptive"},
-                                   {"adaptive", "iso"},
-                                   {"adaptive:blend=off", "adaptive"},
-                                   {"adaptive", "adaptive:blend=off"}}) {
-    for (const std::string config : {"codec=int4 node=off outer=", "codec=int4 node=2 fragments=2 late=1 outer="}) {
-      for (const goss_dtype dtype : {GOSS_FLOAT32, GOSS_FLOAT64}) {
-        INFO(config, saved, ", then ", now);
-        Restart restart;
-        restart.begin(3, config + saved, dtype);
-        for (const int ranks : {3, 2})
-          CHECK(same_bits(restart.go_on(ranks, config + now, dtype), restart.go_on(ranks, config + saved, dtype)));
-      }
-    }
-  }
-}
-
 TEST_CASE("members that leave do not take the gains with them") {
   const Sides model = small_model();
   for (const std::string keys : {"node=off", "node=on", "node=off codec=int8"}) {

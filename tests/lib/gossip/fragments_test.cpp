@@ -278,12 +278,9 @@ TEST_CASE("mistakes about outer steps are told in words") {
     fails(goss_mix_flush(tensor), GOSS_ERR_ARGUMENT, {"under way"}, "a flush");
     ok(goss_wait(&request), "goss_wait");
     const std::vector<std::byte> state = save(tensor);
-    for (const auto& [config, word] :
-         {std::pair("every=2 late=1 codec=int8", "codec"), {"every=2 fragments=2 codec=int4", "fragments=2"}}) {
-      const Model other(group, rank, config, 1000);
-      fails(goss_tensor_load(other.tensors.front().get(), state.data(), state.size()), GOSS_ERR_MISMATCH, {word},
-            config);
-    }
+    const Model other(group, rank, "every=2 fragments=2 codec=int4", 1000);
+    fails(goss_tensor_load(other.tensors.front().get(), state.data(), state.size()), GOSS_ERR_MISMATCH,
+          {"fragments=1 with late=", "fragments=2"}, "other fragments");
     model.flush();
     model.expect_laws(group, 3);
   }));

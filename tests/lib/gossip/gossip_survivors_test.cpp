@@ -7,6 +7,7 @@
 #include <optional>
 #include <random>
 
+#include "lib/checkpoint/migrate.hpp"
 #include "lib/gossip/methods/choco_terms.hpp"
 #include "lib/gossip/mixer.hpp"
 #include "lib/gossip/saved_value.hpp"
@@ -34,10 +35,9 @@ class SimulatedJob {
   static constexpr std::size_t kColumns = 330;
   static constexpr std::size_t kCount = kRows * kColumns;
 
-  SimulatedJob(const Method& method, int ranks, std::uint64_t seed, std::string_view weights = "auto")
+  SimulatedJob(const Method& method, int ranks, std::uint64_t seed)
       : graph_needs_(find_gossip_method(method.mixing).graph),
-        topology_(Topology::from_spec(method.topology, std::vector<Place>(static_cast<std::size_t>(ranks)),
-                                      {.weights = weights})),
+        topology_(Topology::from_spec(method.topology, std::vector<Place>(static_cast<std::size_t>(ranks)))),
         random_(seed),
         seed_(seed),
         failed_(static_cast<std::size_t>(ranks)) {
@@ -189,35 +189,34 @@ double spread(const SimulatedJob& job) {
   return worst;
 }
 
-std::vector<std::byte> bytes_of(Mixer& mixer) {
-  std::vector<std::byte> all;
-  for (const std::span<float> each : mixer.state()) std::ranges::copy(std::as_bytes(each), std::back_inserter(all));
-  return all;
-}
-
-/// Copies a state of choco. `has_weights_behind`: as a build has saved it that put each weight behind its estimate.
-void load_choco(Mixer& into, Mixer& from, bool has_weights_behind) {
-  const std::vector<std::span<float>> saved = from.state();
-  const std::vector<std::span<float>> memory = into.state();
+/// Lays the memory out as the formats before GOSSTSR5 had it, and checks that the migration finds each array.
+/// `has_weights_behind`: as a build has saved it that put each weight behind its estimate.
+void check_migration(Mixer& mixer, const Neighbourhood& around, bool has_weights_behind) {
+  const std::vector<Memory> memory = mixer.state();
+  std::vector<std::byte> bytes;
   int terms = 0;
-  for (std::size_t i = 0; i < saved.size(); ++i) {
-    const bool is_term = saved[i].size() == SimulatedJob::kCount + 2;
-    std::ranges::rotate_copy(saved[i], saved[i].begin() + (is_term && has_weights_behind ? 2 : 0), memory[i].begin());
+  for (const Memory& each : memory) {
+    const bool is_term = each.name.starts_with("estimate.");
+    bytes.insert(bytes.end() - (is_term && has_weights_behind ? 8 : 0), each.bytes.begin(), each.bytes.end());
     terms += is_term ? 1 : 0;
   }
   REQUIRE(terms >= 2);
+  SavedState state;
+  ByteReader reader(bytes);
+  for (const Memory& each : memory) state.add("method." + each.name, reader.take(each.bytes.size()));
   const Traps traps;
-  into.state_loaded();
+  put_weights_first(state, around);
+  for (const Memory& each : memory) CHECK(std::ranges::equal(state.find("method." + each.name)->bytes(), each.bytes));
 }
 
 void check_that_both_orders_load(const SimulatedJob& saving, const Method& method) {
   for (const std::string_view weights : {"auto", "lazy"}) {
-    const SimulatedJob loading(method, saving.size(), 3, weights);
+    const std::vector<Place> places(static_cast<std::size_t>(saving.size()));
+    const Topology loading = Topology::from_spec(method.topology, places, {.weights = weights});
     for (const int rank : saving.survivors()) {
       for (const bool has_weights_behind : {false, true}) {
         INFO(method, ", ", weights, ", rank ", rank, " of ", saving.survivors().size(), ", ", has_weights_behind);
-        load_choco(loading.mixer(rank), saving.mixer(rank), has_weights_behind);
-        CHECK((bytes_of(loading.mixer(rank)) == bytes_of(saving.mixer(rank))));
+        check_migration(saving.mixer(rank), loading.at(rank, 0), has_weights_behind);
       }
     }
   }

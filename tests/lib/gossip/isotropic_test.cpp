@@ -262,36 +262,7 @@ TEST_CASE("NaN or a huge change on one rank fails on all ranks, and changes noth
   }
 }
 
-TEST_CASE("under outer=iso a state of the former default goes on with that optimiser") {
-  for (const std::string config : {"codec=int4 node=off", "codec=int4 node=2 every=2 fragments=2 late=1"}) {
-    std::array<std::vector<std::byte>, 3> states;
-    std::array<Floats, 3> models;
-    const auto go_on = [&](goss_comm* comm, int rank, bool loads) {
-      const auto r = static_cast<std::size_t>(rank);
-      Trainee own(make_packed(comm, small_model(), GOSS_FLOAT64), count_in(small_model()), rank, DType::float64);
-      own.flush();
-      if (!loads) {
-        own.train(0, 3);
-        states[r] = save(own.tensor());
-        models[r] = own.values();
-      }
-      load(own.tensor(), states[r]);
-      own.set(models[r]);
-      own.train(3, 5);
-      const std::vector<std::byte> again = save(own.tensor());
-      ok(goss_tensor_reset(own.tensor()), "goss_tensor_reset");
-      load(own.tensor(), again);
-      own.train(5, 7);
-      own.flush();
-      return own.values();
-    };
-    const Floats wanted = on_ranks(3, config + " outer=nesterov:rate=1,momentum=0.75",
-                                   [&](goss_comm* comm, int rank) { return go_on(comm, rank, false); });
-    CHECK(same_bits(on_ranks(3, config, [&](goss_comm* comm, int rank) { return go_on(comm, rank, true); }), wanted));
-  }
-}
-
-TEST_CASE("a state of the former default that is refused changes nothing") {
+TEST_CASE("a state of outer steps that is refused changes nothing") {
   std::array<std::vector<std::byte>, 3> states;
   const auto run = [&](const std::string& outer, const std::function<void(goss_tensor*, std::size_t)>& midway) {
     return on_ranks(3, "node=off every=2 fragments=2 outer=" + outer, [&](goss_comm* comm, int rank) {
@@ -308,7 +279,7 @@ TEST_CASE("a state of the former default that is refused changes nothing") {
   run(former, [&](goss_tensor* tensor, std::size_t rank) { states[rank] = save(tensor); });
   const Floats found = run("iso", [&](goss_tensor* tensor, std::size_t rank) {
     const std::vector<std::byte>& own = states[rank];
-    fails(goss_tensor_load(tensor, own.data(), own.size()), GOSS_ERR_MISMATCH, {"other fragments"}, "a load");
+    fails(goss_tensor_load(tensor, own.data(), own.size()), GOSS_ERR_MISMATCH, {"with late="}, "a load");
   });
   CHECK(same_bits(found, run("iso", [](goss_tensor*, std::size_t) {})));
 }

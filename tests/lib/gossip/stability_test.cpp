@@ -50,34 +50,10 @@ TEST_CASE("under dcd and ecd an outer momentum is warned of exactly where the ra
   }
 }
 
-TEST_CASE("outer=auto has the momentum of released versions beside a mild compression, and after plain SGD") {
-  const std::string momentum = "nesterov:rate=1,momentum=0.75";
-  for (const auto& [mixing, codec] : {std::pair("choco", "int4"), std::pair("dcd", "int8"), std::pair("ecd", "fp16")}) {
-    const std::string more = sentence("every=2 codec=", codec, " outer=");
-    CHECK(gossip::mixed({mixing, "", "ring", more + "auto"}, 4, 8) ==
-          gossip::mixed({mixing, "", "ring", more + momentum}, 4, 8));
-    CHECK(outcome_of({mixing, "", "ring", more + "auto"}, 4, 200).comes_together);
-  }
-  const auto mixed = [](const std::string& outer) {
-    return gossip::mixed({"average", "", "ring", "outer=" + outer}, 4, 8);
-  };
-  CHECK(mixed("auto:plain_sgd=on") == mixed(momentum));
-  CHECK(mixed("auto") == mixed("none"));
-}
-
-TEST_CASE("outer=auto brings the ranks together where a momentum would not") {
-  const Outcome outcome = outcome_of({"average", "identity", "hypercube", "outer=auto every=2"}, 8, 60);
-  CHECK(outcome.comes_together);
-  CHECK(outcome.warnings.find("outer=") == std::string::npos);
-}
-
-TEST_CASE("an outer momentum is warned of beside a coarse compression, and outer=auto has none there") {
+TEST_CASE("an outer momentum is warned of beside a coarse compression") {
   for (const auto& [mixing, codec] : {std::pair("choco", "topk:ratio=0.1"), std::pair("powergossip", "identity")}) {
     const Outcome outcome = outcome_of({mixing, codec, "ring", "outer=bmuf"}, 4, 1);
     CHECK(outcome.warnings.find("outer=bmuf may not converge") != std::string::npos);
-    const std::string more = sentence("every=2 codec=", codec, " outer=");
-    CHECK(gossip::mixed({mixing, "", "ring", more + "auto"}, 4, 8) ==
-          gossip::mixed({mixing, "", "ring", more + "none"}, 4, 8));
   }
   CHECK(outcome_of({"choco", "int8", "ring", "outer=bmuf"}, 4, 1).warnings == "");
   CHECK(outcome_of({"choco", "topk:ratio=0.3", "ring", "outer=bmuf"}, 4, 1).warnings != "");

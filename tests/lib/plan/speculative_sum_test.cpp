@@ -80,7 +80,7 @@ TEST_CASE("a sum is undone from the snapshot of its step, unless the state has b
       for (std::size_t rank = 0; rank < each.tensors.size(); ++rank) {
         Tensor& tensor = each.tensors[rank];
         Snapshot& taken = snapshots.emplace_back();
-        static_cast<void>(Checkpoint(tensor).snapshot(taken));
+        static_cast<void>(snapshot_of(tensor, taken));
         std::ranges::copy(std::as_bytes(std::span(each.data[rank])), taken.data().begin());
         tensor.plan().state().is_edited = false;
         if (rank == 1) StatePart(tensor).forget_residual();
@@ -102,7 +102,7 @@ TEST_CASE("a sum is undone from the snapshot of its step, unless the state has b
 TEST_CASE("a rank that has forgotten its state does not join the sum that others have begun") {
   Twins twins("powersgd:rank=2");
   for (int i = 0; i < 2; ++i) twins.call(Status::ok);
-  CHECK_NOTHROW(twins.call(Status::mismatch, [](LockstepTensor& each) { Checkpoint(each.tensors[1]).reset(); }));
+  CHECK_NOTHROW(twins.call(Status::mismatch, [](LockstepTensor& each) { reset_state(each.tensors[1]); }));
 }
 
 }  // namespace gossamer::test::speculative_sum_test

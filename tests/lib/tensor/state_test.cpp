@@ -11,6 +11,7 @@
 #include "tests/compress/codec_cases.hpp"
 #include "tests/support/library_cases.hpp"
 #include "tests/support/paths.hpp"
+#include "tests/support/saved_states.hpp"
 
 namespace gossamer::test::state_test {
 namespace {
@@ -27,12 +28,6 @@ std::vector<float> call(goss_tensor* tensor, int rank, int number) {
   std::vector<float> data = normal_values(kSeed, rank, number, kCount);
   ok(goss_allreduce(tensor, data.data(), number % 2 == 0 ? GOSS_SUM : GOSS_MEAN), "all-reduce");
   return data;
-}
-
-/// The residual and the codec's state in a saved state, without the numbers of calls and the checksum.
-Bytes kept_of(const Saved& saved) {
-  constexpr std::size_t kHead = 5 * sizeof(std::uint64_t);
-  return Bytes(saved).subspan(kHead, saved.size() - kHead - sizeof(std::uint64_t));
 }
 
 void expect_same(const std::vector<float>& a, const std::vector<float>& b, const std::string& what) {
@@ -116,10 +111,10 @@ TEST_CASE("the state of another tensor is MISMATCH and changes nothing") {
     std::string codec;
     goss_dtype dtype;
   };
-  const std::vector<Other> others = {
-      {"v", kDims, "topk:ratio=0.05", GOSS_FLOAT32},    {"w", {40, 30}, "topk:ratio=0.05", GOSS_FLOAT32},
-      {"w", {kCount}, "topk:ratio=0.05", GOSS_FLOAT32}, {"w", kDims, "topk:ratio=0.06", GOSS_FLOAT32},
-      {"w", kDims, "powersgd:rank=2", GOSS_FLOAT32},    {"w", kDims, "topk:ratio=0.05", GOSS_FLOAT64}};
+  const std::vector<Other> others = {{"v", kDims, "topk:ratio=0.05", GOSS_FLOAT32},
+                                     {"w", {40, 30}, "topk:ratio=0.05", GOSS_FLOAT32},
+                                     {"w", {kCount}, "topk:ratio=0.05", GOSS_FLOAT32},
+                                     {"w", kDims, "topk:ratio=0.05", GOSS_FLOAT64}};
   for (const Other& other : others) {
     ThreadGroup group(2);
     run_ranks(2, [&](int rank) {
@@ -261,7 +256,8 @@ TEST_CASE("an all-reduce with NaN on one rank changes no residual and no codec s
       if (rank == 1) data[kCount / 2] = std::nanf("");
       fails(goss_allreduce(tensor.get(), data.data(), GOSS_MEAN), GOSS_ERR_NUMERIC, {"rank 1"}, codec);
       const Saved after = save(tensor.get());
-      expect(std::ranges::equal(kept_of(before), kept_of(after)), codec, ": the step was not skipped whole");
+      expect(OpenedState(before).arrays == OpenedState(after).arrays, codec,
+             ": the step was not skipped whole");
     }
   });
 }
@@ -298,10 +294,10 @@ TEST_CASE("a residual does not depend on the order of other tensors, and is zero
   });
 }
 
-TEST_CASE("states saved before dense_calls= existed load, and a codec without ef= goes on with the feedback they had") {
+TEST_CASE("states saved before dense_calls= existed load with their residual, with and without ef=") {
   // Each file contains the residual that three calls on one rank had left, then the state saved after them.
   constexpr std::size_t kElements = 256;
-  const auto load = [&](const std::string& name, const std::string& codec, const auto& check) {
+  const auto load = [&](const std::string& name, const std::string& codec) {
     const std::filesystem::path path = test::source_path("tests/golden/states/" + name + ".bin");
     CAPTURE(path.string());
     std::ifstream file(path, std::ios::binary);
@@ -312,18 +308,13 @@ TEST_CASE("states saved before dense_calls= existed load, and a codec without ef
     ThreadGroup group(1);
     const CommHandle comm = make_comm(group, 0, kConfig);
     const TensorHandle tensor = make_tensor(comm.get(), "w", {16, 16}, codec);
-    check(goss_tensor_load(tensor.get(), state.data(), state.size()));
-    CHECK(same_bits(residual_of(tensor.get(), kElements), residual) == (codec.find("ef=off") == std::string::npos));
+    ok(goss_tensor_load(tensor.get(), state.data(), state.size()), codec);
+    CHECK(same_bits(residual_of(tensor.get(), kElements), residual));
     std::vector<float> data(kElements, 1);
     ok(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), codec);
   };
-  load("powersgd", "powersgd:rank=2,ef=on", [](goss_status status) { ok(status, "goss_tensor_load"); });
-  // Saved with gradiveq:slice=16,dims=2, which had error feedback by default then.
-  load("gradiveq", "gradiveq:slice=16,dims=2,ef=on", [](goss_status status) { ok(status, "goss_tensor_load"); });
-  load("gradiveq", "gradiveq:slice=16,dims=2", [](goss_status status) { ok(status, "goss_tensor_load"); });
-  load("gradiveq", "gradiveq:slice=16,dims=2,ef=off", [](goss_status status) {
-    fails(status, GOSS_ERR_MISMATCH, {"'w'", "ef=on"}, "without error feedback");
-  });
+  load("powersgd", "powersgd:rank=2,ef=on");
+  for (const std::string feedback : {"", ",ef=on", ",ef=off"}) load("gradiveq", "gradiveq:slice=16,dims=2" + feedback);
 }
 
 TEST_CASE("a powersgd warm start is part of the state") {

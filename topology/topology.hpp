@@ -167,9 +167,9 @@ class Topology {
   [[nodiscard]] std::uint64_t fingerprint() const noexcept { return fingerprint_; }
   /// Whether a rank's neighbours depend on order(). They do not in a graph that names the ranks themselves.
   [[nodiscard]] bool follows_order() const noexcept { return follows_order_; }
-  /// Whether a ring of this product has chords. No released version had any.
+  /// Whether a ring of this product has chords.
   [[nodiscard]] bool has_chords() const noexcept;
-  /// Whether order() would be another without the NUMA nodes, as it was in versions that did not know them.
+  /// Whether order() would be another without the NUMA nodes.
   [[nodiscard]] bool is_reordered_by_numa() const noexcept { return is_reordered_by_numa_; }
 
  private:

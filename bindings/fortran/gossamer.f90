@@ -84,13 +84,10 @@ module gossamer
     type(c_ptr) :: data
     integer(c_int) :: dtype, padding
     integer(c_size_t) :: rows, columns
+    integer(c_int) :: mode, end_padding
   end type
-  type, bind(c) :: c_list
-    integer(c_size_t) :: struct_size
-    integer(c_int) :: model, count
-    type(c_ptr) :: arrays, modes
-  end type
-  integer(c_int), parameter :: GOSS_ARRAY_BY_CODEC = 0, GOSS_ARRAY_EXACT = 1, GOSS_ARRAY_ABSENT = 2
+  integer(c_int), parameter :: GOSS_ARRAY_BY_CODEC = 0, GOSS_ARRAY_EXACT = int(z"676f0001", c_int), &
+                               GOSS_ARRAY_ABSENT = int(z"676f0002", c_int)
   type, public, bind(c) :: goss_samples
     real(c_double) :: weight = 1, loss = 0
   end type

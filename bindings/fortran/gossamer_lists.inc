@@ -72,34 +72,33 @@
     type(goss_samples), intent(in), optional :: mine
     type(goss_samples), intent(inout), optional :: all
     integer, intent(in), optional :: model, exact(:)
-    type(c_array), target :: entries(size(arrays))
-    integer(c_int), target :: modes(size(arrays))
-    type(c_list) :: list
+    type(c_array) :: entries(size(arrays))
     character(200) :: words
     integer(c_int) :: chosen
     integer :: i, wrong
     interface
-      integer(c_int) function c_allreduce_list(comm, list, op, mine, all) bind(c, name="goss_allreduce_list")
+      integer(c_int) function c_allreduce_arrays(comm, model, count, arrays, op, mine, all) &
+        bind(c, name="goss_allreduce_arrays")
         import
         type(goss_comm), value :: comm
-        type(c_list) :: list ! not intent(in), from which a compiler may conclude that the data stay as they are
-        integer(c_int), value :: op
+        integer(c_int), value :: model, count, op
+        type(c_array) :: arrays(*) ! not intent(in), from which a compiler may conclude that the data stay as they are
         type(goss_samples), intent(in), optional :: mine
         type(goss_samples), intent(inout), optional :: all
       end function
     end interface
     chosen = GOSS_MEAN
     if (present(op)) chosen = op
-    call make_list(arrays, model, exact, entries, modes, list)
+    call make_entries(arrays, exact, entries)
     wrong = 0
     do i = size(arrays), 1, -1
       if (flaws(i) /= "") wrong = i
-      if (.not. arrays(i)%exists .and. wrong /= i) modes(i) = GOSS_ARRAY_ABSENT
+      if (.not. arrays(i)%exists .and. wrong /= i) entries(i)%mode = GOSS_ARRAY_ABSENT
     end do
     words = flaw_of_exact(exact, places)
     if (wrong > 0 .or. words /= "") entries%data = c_null_ptr
-    status = c_allreduce_list(comm, list, chosen, mine, all)
-    if (status /= GOSS_OK) call name_places_in_error(pack([(i, i=1, size(modes))], modes /= GOSS_ARRAY_ABSENT))
+    status = c_allreduce_arrays(comm, number_of(model), size(entries, kind=c_int), entries, chosen, mine, all)
+    if (status /= GOSS_OK) call name_places_in_error(pack([(i, i=1, size(arrays))], entries%mode /= GOSS_ARRAY_ABSENT))
     if (words /= "") status = refuse(words)
     if (wrong > 0) status = refuse_entry(wrong, flaws(wrong))
   end function
@@ -109,21 +108,21 @@
     type(goss_array), intent(in) :: arrays(:)
     type(goss_tensor), allocatable, intent(out) :: tensors(:)
     integer, intent(in), optional :: model, exact(:)
-    type(c_array), target :: entries(size(arrays))
-    integer(c_int), target :: modes(size(arrays))
-    type(c_list) :: list
+    type(c_array) :: entries(size(arrays))
     character(200) :: words
     interface
-      integer(c_int) function c_tensors_of_list(comm, list, tensors) bind(c, name="goss_tensors_of_list")
+      integer(c_int) function c_tensors_of_arrays(comm, model, count, arrays, tensors) &
+        bind(c, name="goss_tensors_of_arrays")
         import
         type(goss_comm), value :: comm
-        type(c_list), intent(in) :: list
+        integer(c_int), value :: model, count
+        type(c_array), intent(in) :: arrays(*)
         type(goss_tensor), intent(inout) :: tensors(*)
       end function
     end interface
     allocate (tensors(size(arrays)))
-    call make_list(arrays, model, exact, entries, modes, list)
-    status = c_tensors_of_list(comm, list, tensors)
+    call make_entries(arrays, exact, entries)
+    status = c_tensors_of_arrays(comm, number_of(model), size(entries, kind=c_int), entries, tensors)
     words = flaw_of_exact(exact, size(arrays))
     if (words /= "") status = refuse(words)
   end function
@@ -141,24 +140,15 @@
     status = c_free_lists(comm, number_of(model))
   end function
 
-  ! `list` points to `entries` and `modes`.
-  recursive subroutine make_list(arrays, model, exact, entries, modes, list)
+  recursive subroutine make_entries(arrays, exact, entries)
     type(goss_array), intent(in) :: arrays(:)
-    integer, intent(in), optional :: model, exact(:)
-    type(c_array), intent(out), target :: entries(:)
-    integer(c_int), intent(out), target :: modes(:)
-    type(c_list), intent(out) :: list
+    integer, intent(in), optional :: exact(:)
+    type(c_array), intent(out) :: entries(:)
     integer :: i
-    list = c_list(0, number_of(model), size(arrays, kind=c_int), c_null_ptr, c_null_ptr)
-    list%struct_size = c_sizeof(list)
-    if (size(arrays) == 0) return
-    list%arrays = c_loc(entries(1))
-    list%modes = c_loc(modes(1))
-    modes(:) = GOSS_ARRAY_BY_CODEC
     do i = 1, size(arrays)
       entries(i) = c_array_of(arrays(i))
       if (.not. present(exact)) cycle
-      if (any(exact == i)) modes(i) = GOSS_ARRAY_EXACT
+      if (any(exact == i)) entries(i)%mode = GOSS_ARRAY_EXACT
     end do
   end subroutine
 
@@ -178,7 +168,8 @@
   ! The last index counts the rows, unless it is the only index.
   recursive type(c_array) function c_array_of(array)
     type(goss_array), intent(in) :: array
-    c_array_of = c_array(array%real_array_with_target_attribute, array%dtype, 0, 1, array%dims(1))
+    c_array_of = c_array(array%real_array_with_target_attribute, array%dtype, 0, 1, array%dims(1), &
+                         GOSS_ARRAY_BY_CODEC, 0)
     if (array%ndim < 2) return
     c_array_of%rows = array%dims(1)
     c_array_of%columns = product(array%dims(2:array%ndim))

@@ -101,13 +101,12 @@ module gossamer_mpi
 
   ! The table of the program's MPI. gossamer.h describes its functions, and gossamer_mpi.h has the same functions in C.
   integer(c_int), parameter :: GOSS_THREAD_FUNNELED = 0, GOSS_THREAD_SERIALIZED = 1, GOSS_THREAD_MULTIPLE = 2
-  integer(c_int), parameter :: GOSS_MESSAGES_EXTENDED = int(z"676f7373", c_int)
   type, bind(c) :: goss_messages
     integer(c_size_t) :: struct_size, request_bytes
     integer(c_int) :: threads, is_simulated
     type(c_ptr) :: context
     type(c_funptr) :: open, isend, irecv, any, cancel, close, progress, error_string
-    integer(c_int) :: needs_threads, extended
+    integer(c_int) :: needs_threads, padding
   end type
   type :: mpi_channel
     HANDLE_TYPE(MPI_Comm) :: comm
@@ -245,7 +244,7 @@ contains
     messages = goss_messages(c_sizeof(messages), storage_size(request, c_size_t) / 8, GOSS_THREAD_FUNNELED, 0, &
                              context, c_funloc(open_channel), c_funloc(start_send), c_funloc(start_receive), &
                              c_funloc(end_any_request), c_funloc(cancel_receive), c_funloc(close_channel), &
-                             c_funloc(progress), c_funloc(error_string), 0, GOSS_MESSAGES_EXTENDED)
+                             c_funloc(progress), c_funloc(error_string), 0, 0)
     if (level == MPI_THREAD_SERIALIZED) messages%threads = GOSS_THREAD_SERIALIZED
     if (level == MPI_THREAD_MULTIPLE) messages%threads = GOSS_THREAD_MULTIPLE
   end function

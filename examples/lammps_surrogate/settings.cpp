@@ -223,10 +223,7 @@ std::string Settings::fingerprint(int ranks) const {
   for (const int width : hidden) text << width << ',';
   text << " codecs=";
   for (const std::string& codec : codecs) text << codec << ' ';
-  // Earlier checkpoints name the outer optimiser that was then the default, and the library goes on with that one.
-  std::istringstream words(training.outer);
-  for (std::string word; words >> word;)
-    text << ' ' << (word == "outer=adaptive" || word == "outer=iso" ? "outer=nesterov:rate=1,momentum=0.75" : word);
+  if (!training.outer.empty()) text << ' ' << training.outer;
   if (training.dense_outer) text << " dense-outer";
   if (pool_atoms > 0) text << " pool=" << pool_atoms;
   return text.str();

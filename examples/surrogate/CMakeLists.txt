@@ -6,14 +6,11 @@ list(GET GOSSAMER_MPI_FLAVOURS 0 flavour)
 add_mpi_program(surrogate main.c ${flavour})
 target_sources(surrogate.${flavour} PRIVATE checkpoint.c network.c rod.c)
 target_link_libraries(surrogate.${flavour} PRIVATE m)
-add_mpi_program(surrogate_upgrade upgrade/upgrade.c ${flavour})
-target_sources(surrogate_upgrade.${flavour} PRIVATE checkpoint.c network.c)
-target_link_libraries(surrogate_upgrade.${flavour} PRIVATE m)
 
 if(GOSSAMER_BUILD_TESTS AND NOT GOSSAMER_SANITIZE)
   add_test(NAME tutorials.simulation
-    COMMAND ${PROJECT_SOURCE_DIR}/tests/tutorials/simulation.sh ${MPIRUN_${flavour}} $<TARGET_FILE:surrogate.${flavour}>
-      $<TARGET_FILE:surrogate_upgrade.${flavour}>)
+    COMMAND ${PROJECT_SOURCE_DIR}/tests/tutorials/simulation.sh ${MPIRUN_${flavour}}
+      $<TARGET_FILE:surrogate.${flavour}>)
   set_tests_properties(tutorials.simulation PROPERTIES LABELS "docs;mpi" TIMEOUT 120 PROCESSORS 2
     ENVIRONMENT "${GOSSAMER_MPI_ENVIRONMENT};OMPI_MCA_rmaps_base_oversubscribe=1")
 endif()

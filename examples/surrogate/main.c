@@ -43,7 +43,7 @@ static void connect_ranks(void) {
   check(goss_tensor_create(all, "model", GOSS_FLOAT32, 1, &(size_t){WEIGHTS}, "identity", &model));
   for (int k = 0; k < LAYERS; ++k) {
     float* gradient = network.gradient + layers[k].offset;
-    gradients[k] = (goss_array){gradient, GOSS_FLOAT32, layers[k].dims[0], layers[k].dims[1]};
+    gradients[k] = (goss_array){gradient, GOSS_FLOAT32, layers[k].dims[0], layers[k].dims[1], GOSS_ARRAY_BY_CODEC};
   }
   if (trains) check(goss_tensors_of_arrays(trainers, MODEL, LAYERS, gradients, tensors));
 }
@@ -95,8 +95,7 @@ static void load(int step) {
     checkpoint_read(file, &network, sizeof network);
     for (int k = 0; k < LAYERS; ++k) {
       const goss_status status = goss_tensor_load(tensors[k], state, checkpoint_read_state(file, state, sizeof state));
-      if (status == GOSS_ERR_MISMATCH)
-        fputs("the checkpoint is of another codec, or needs surrogate/upgrade\n", stderr);
+      if (status == GOSS_ERR_MISMATCH) fputs("the checkpoint is of another codec\n", stderr);
       check(status);
     }
   }

@@ -6,7 +6,7 @@
  *     #include <stdio.h>
  *     int main(void) {
  *       static float gradient[64][32];
- *       goss_array layer = {gradient, GOSS_FLOAT32, 64, 32};
+ *       goss_array layer = {gradient, GOSS_FLOAT32, 64, 32, GOSS_ARRAY_BY_CODEC};
  *       goss_comm* comm = NULL;
  *       goss_status status = goss_comm_create_env("codec=int8", &comm);
  *       if (status == GOSS_OK) status = goss_allreduce_arrays(comm, 0, 1, &layer, GOSS_MEAN, NULL, NULL);
@@ -125,11 +125,24 @@ GOSS_API goss_status goss_comm_create_env(const char* config, goss_comm** comm);
  * the communicator working. */
 GOSS_API goss_status goss_comm_broadcast(goss_comm* comm, void* data, size_t bytes, int root);
 
-/* An array of the caller, for goss_allreduce_arrays. */
+/* How an array travels. The numbers are large, so that a mode which was never set is unlikely to pass for one. */
+typedef enum goss_array_mode {
+  GOSS_ARRAY_BY_CODEC = 0,       /* by the communicator's codec */
+  GOSS_ARRAY_EXACT = 0x676f0001, /* uncompressed, whatever the configuration or GOSSAMER_CODEC says */
+  GOSS_ARRAY_ABSENT = 0x676f0002 /* not at all: the other fields are not read, and only the place in the list counts */
+} goss_array_mode;
+
+/* An array of the caller, for goss_allreduce_arrays. An initialiser that leaves out `mode` gives GOSS_ARRAY_BY_CODEC.
+ */
 typedef struct goss_array {
   void* data;
   goss_dtype dtype;
   size_t rows, columns; /* row-major, for the codecs that compress matrices; a vector has 1 row */
+#if defined(__cplusplus) && __cplusplus >= 201402L
+  goss_array_mode mode = GOSS_ARRAY_BY_CODEC;
+#else
+  goss_array_mode mode;
+#endif
 } goss_array;
 
 /* Some training samples: those of one rank, or those of all ranks. */
@@ -148,7 +161,8 @@ typedef struct goss_samples {
  *
  * `model` is any number that tells the program's models apart, since each model has its own residuals. The library
  * registers tensors when it first meets a list with this number and these types and shapes, and keeps the tensors until
- * goss_free_lists or goss_comm_destroy. The arrays may move between calls.
+ * goss_free_lists or goss_comm_destroy. The arrays may move between calls. A list in which other arrays are exact is
+ * another list, and other modes on another rank give MISMATCH on all ranks.
  *
  * Collective and blocking. The rule for the order of calls and the errors are those of goss_average, but `count` may be
  * 0. Arrays that overlap give ARGUMENT on all ranks. Within a step the call gives UNSUPPORTED: pass the tensors of
@@ -214,6 +228,7 @@ GOSS_API void goss_tensor_destroy(goss_tensor* tensor);
 
 /* Sets tensors[0 … count - 1] to the tensors that goss_allreduce_arrays uses for this list, for example to save and
  * load their states. The tensors belong to the communicator: do not destroy them. The arrays' data are not used.
+ * An absent array gets NULL. The others have the tensors of the list without the absent arrays.
  *
  * Collective and blocking if the library has not met the list before, in the same order as goss_average. Otherwise
  * local. Errors: those of goss_tensor_create_all. */
@@ -992,8 +1007,6 @@ typedef enum goss_threads {
   GOSS_THREAD_MULTIPLE = 2    /* the library's own threads too */
 } goss_threads;
 
-#define GOSS_MESSAGES_EXTENDED 0x676f7373u
-
 /* The caller's MPI, as a table of functions. gossamer_mpi.h and the bindings fill this table.
  *
  * Peers have the numbers of the bootstrap. Tags are from 0 to 32767, and a message has less than 1 MiB. Messages of one
@@ -1024,7 +1037,6 @@ typedef struct goss_messages {
   /* Writes the meaning of an error into `text`, cut to `capacity` bytes including the final NUL. May be NULL. */
   void (*error_string)(int error, char* text, size_t capacity);
   int needs_threads; /* 1: transport=auto takes MPI only at GOSS_THREAD_MULTIPLE, since other threads make calls */
-  uint32_t extended; /* the three fields above count only if this field is GOSS_MESSAGES_EXTENDED */
 } goss_messages;
 
 /* Makes a communicator like goss_comm_create, but offers it the caller's MPI (docs/transports.md#mpi). The library
@@ -1062,31 +1074,6 @@ GOSS_API goss_status goss_config_value(const char* config, const char* key, char
  *
  * Errors: ARGUMENT (the array has fewer elements than the tensor). */
 GOSS_API goss_status goss_tensor_check_shape(goss_tensor* tensor, int ndim, const size_t* dims);
-
-/* How an array of a goss_list travels. */
-typedef enum goss_array_mode {
-  GOSS_ARRAY_BY_CODEC = 0, /* by the communicator's codec */
-  GOSS_ARRAY_EXACT = 1,    /* uncompressed, whatever the configuration or GOSSAMER_CODEC says */
-  GOSS_ARRAY_ABSENT = 2    /* not at all: the entry is not read, and only its place in the list counts */
-} goss_array_mode;
-
-/* A list of arrays, with a mode for each array. */
-typedef struct goss_list {
-  size_t struct_size; /* the caller sets it to sizeof(goss_list): later versions only append */
-  int model;
-  int count;
-  const goss_array* arrays;
-  const goss_array_mode* modes; /* NULL stands for GOSS_ARRAY_BY_CODEC in every place */
-} goss_list;
-
-/* Like goss_allreduce_arrays and goss_tensors_of_arrays, for arrays with modes. Other modes on another rank give
- * MISMATCH on all ranks. A list in which other arrays are exact is another list, with its own tensors.
- *
- * An absent array has no tensor, and goss_tensors_of_list gives NULL in its place. The other arrays have the tensors
- * of the list without the absent arrays, and the tensors' names count only these arrays. */
-GOSS_API goss_status goss_allreduce_list(goss_comm* comm, const goss_list* list, goss_op op, const goss_samples* mine,
-                                         goss_samples* all);
-GOSS_API goss_status goss_tensors_of_list(goss_comm* comm, const goss_list* list, goss_tensor** tensors);
 
 /* Tells the schedule of every=, every_from=, fragments= and late= without a tensor. For a tensor that has counted
  * `made` steps, *steps is the number of further calls of goss_mix up to and including the next call that is due.

@@ -614,14 +614,16 @@ class Comm {
                                 int model = 0) const {
     const goss_samples mine{weight, loss};
     goss_samples all{};
-    with_list(arrays, model, [&](const goss_list* list) { return goss_allreduce_list(get(), list, op, &mine, &all); });
+    const std::vector<goss_array> entries = entries_of(arrays);
+    check(goss_allreduce_arrays(get(), model, static_cast<int>(entries.size()), entries.data(), op, &mine, &all));
     return all;
   }
 
   /// goss_tensors_of_arrays.
   [[nodiscard]] std::vector<Tensor> tensors_of_arrays(const std::vector<Array>& arrays, int model = 0) const {
     std::vector<goss_tensor*> found(arrays.size());
-    with_list(arrays, model, [&](const goss_list* list) { return goss_tensors_of_list(get(), list, found.data()); });
+    const std::vector<goss_array> entries = entries_of(arrays);
+    check(goss_tensors_of_arrays(get(), model, static_cast<int>(entries.size()), entries.data(), found.data()));
     std::vector<Tensor> shared;
     shared.reserve(found.size());
     for (goss_tensor* const tensor : found) {
@@ -692,18 +694,14 @@ class Comm {
     return data.is_exact() ? "identity" : detail::spec_or_null(codec);
   }
 
-  template <typename Call>
-  static void with_list(const std::vector<Array>& arrays, int model, const Call& call) {
+  static std::vector<goss_array> entries_of(const std::vector<Array>& arrays) {
     std::vector<goss_array> entries;
-    std::vector<goss_array_mode> modes;
     entries.reserve(arrays.size());
-    modes.reserve(arrays.size());
     for (const Array& each : arrays) {
-      entries.push_back({each.data(), each.dtype(), each.rows(), each.columns()});
-      modes.push_back(each.is_exact() ? GOSS_ARRAY_EXACT : GOSS_ARRAY_BY_CODEC);
+      const goss_array_mode mode = each.is_exact() ? GOSS_ARRAY_EXACT : GOSS_ARRAY_BY_CODEC;
+      entries.push_back({each.data(), each.dtype(), each.rows(), each.columns(), mode});
     }
-    const goss_list list{sizeof list, model, static_cast<int>(entries.size()), entries.data(), modes.data()};
-    check(call(&list));
+    return entries;
   }
 
   [[nodiscard]] Tensor owning(goss_tensor* made, const std::string& name) const {

@@ -257,7 +257,6 @@ static inline goss_messages goss_mpi_messages(MPI_Comm* mpi_comm) {
   messages.progress = goss_mpi_progress_;
   messages.error_string = goss_mpi_error_string_;
   messages.needs_threads = 0;
-  messages.extended = GOSS_MESSAGES_EXTENDED;
   return messages;
 }
 

@@ -28,31 +28,28 @@ ArrayLists::ArrayShape shape_of_array(const goss_array& array, bool is_exact) {
   return {dtype, is_exact, array.rows, array.columns};
 }
 
-goss_array_mode mode_in(const goss_list& list, int place) {
-  if (list.modes == nullptr) return GOSS_ARRAY_BY_CODEC;
-  const auto number = number_in(list.modes[place]);
-  if (number > GOSS_ARRAY_ABSENT) {
+goss_array_mode mode_in(const goss_array& array) {
+  const auto number = number_in(array.mode);
+  if (number != GOSS_ARRAY_BY_CODEC && number != GOSS_ARRAY_EXACT && number != GOSS_ARRAY_ABSENT) {
     fail(Status::argument, "mode ", static_cast<int>(number),
-         " is none of GOSS_ARRAY_BY_CODEC, GOSS_ARRAY_EXACT and GOSS_ARRAY_ABSENT");
+         " is unknown: set it to GOSS_ARRAY_BY_CODEC, GOSS_ARRAY_EXACT or GOSS_ARRAY_ABSENT");
   }
-  return static_cast<goss_array_mode>(number);
+  return array.mode;
 }
 
-ArrayLists::Description description_of(const goss_list* given) {
-  const goss_list& list = required(given, "list");
-  if (list.struct_size < sizeof list) {
-    fail(Status::argument, "list->struct_size is ", list.struct_size, "; set it to sizeof(goss_list)");
-  }
-  if (list.count < 0) fail(Status::argument, "count is ", list.count);
-  if (list.count > 0) required(list.arrays, "arrays");
-  ArrayLists::Description found{.model = list.model};
-  found.shapes.reserve(static_cast<std::size_t>(list.count));
-  for (int place = 0; place < list.count; ++place) {
+ArrayLists::Description description_of(int model, int count, const goss_array* arrays) {
+  if (count < 0) fail(Status::argument, "count is ", count);
+  if (count > 0) required(arrays, "arrays");
+  const bool has_absent = std::any_of(arrays, arrays + count,
+                                      [](const goss_array& each) { return number_in(each.mode) == GOSS_ARRAY_ABSENT; });
+  ArrayLists::Description found{.model = model};
+  found.shapes.reserve(static_cast<std::size_t>(count));
+  for (int place = 0; place < count; ++place) {
     const std::optional<Error> error = error_of([&] {
-      const goss_array_mode mode = mode_in(list, place);
+      const goss_array_mode mode = mode_in(arrays[place]);
       if (mode == GOSS_ARRAY_ABSENT) return;
-      found.shapes.push_back(shape_of_array(list.arrays[place], mode == GOSS_ARRAY_EXACT));
-      if (list.modes != nullptr) found.places.push_back(place);
+      found.shapes.push_back(shape_of_array(arrays[place], mode == GOSS_ARRAY_EXACT));
+      if (has_absent) found.places.push_back(place);
     });
     if (error) fail(error->status(), "arrays[", place, "]: ", error->what());
   }
@@ -85,9 +82,9 @@ const TensorSlot* find_overlap(std::vector<AverageList::Entry> entries) {
   return nullptr;
 }
 
-void reduce_arrays(goss_comm& comm, const goss_list* list, AverageList call) {
+void reduce_arrays(goss_comm& comm, const ArrayLists::Description& description, const goss_array* arrays,
+                   AverageList call) {
   Communicator& communicator = *comm.communicator;
-  const ArrayLists::Description description = description_of(list);
   const std::span<TensorSlot* const> slots = slots_of_list(comm, description);
   comm.idle_keys->note(Use::list);
   if (slots.empty()) return Average(communicator).make_without_tensors(call);
@@ -95,7 +92,7 @@ void reduce_arrays(goss_comm& comm, const goss_list* list, AverageList call) {
   for (TensorSlot* const slot : slots) {
     slot->tensor->expect_allowed(Refused::all_reduce);
     note_call(*slot, Use::all_reduce);
-    const goss_array& array = list->arrays[description.place_of(call.entries.size())];
+    const goss_array& array = arrays[description.place_of(call.entries.size())];
     call.entries.push_back({slot, static_cast<std::byte*>(array.data)});
   }
   if (communicator.team().rank == 0) comm.array_lists.watch_sharing(slots, description, call.entries.front().data);
@@ -117,14 +114,14 @@ double loss_without_samples(goss_comm& comm) {
 
 }  // namespace
 
-goss_status goss_allreduce_list(goss_comm* comm, const goss_list* list, goss_op op, const goss_samples* mine,
-                                goss_samples* all) {
+goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const goss_array* arrays, goss_op op,
+                                  const goss_samples* mine, goss_samples* all) {
   return guard([&] {
     if (comm_of(comm).is_in_step()) {
       fail(Status::unsupported, "goss_allreduce_arrays cannot be part of a step: get the tensors by ",
            "goss_tensors_of_arrays before the first goss_step_begin, and pass them to goss_average");
     }
-    reduce_arrays(*comm, list,
+    reduce_arrays(*comm, description_of(model, count, arrays), arrays,
                   {.entries = {},
                    .mine = mine == nullptr ? Samples() : Samples{mine->weight, mine->loss},
                    .total = all == nullptr ? nullptr : &all->weight,
@@ -135,29 +132,18 @@ goss_status goss_allreduce_list(goss_comm* comm, const goss_list* list, goss_op 
   });
 }
 
-goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const goss_array* arrays, goss_op op,
-                                  const goss_samples* mine, goss_samples* all) {
-  const goss_list list{sizeof list, model, count, arrays, nullptr};
-  return goss_allreduce_list(comm, &list, op, mine, all);
-}
-
-goss_status goss_tensors_of_list(goss_comm* comm, const goss_list* list, goss_tensor** tensors) {
+goss_status goss_tensors_of_arrays(goss_comm* comm, int model, int count, const goss_array* arrays,
+                                   goss_tensor** tensors) {
   return guard([&] {
     comm_of(comm);
-    const ArrayLists::Description description = description_of(list);
-    if (list->count > 0) required(tensors, "tensors");
+    const ArrayLists::Description description = description_of(model, count, arrays);
+    if (count > 0) required(tensors, "tensors");
     const std::span<TensorSlot* const> slots = slots_of_list(*comm, description);
-    std::fill_n(tensors, list->count, nullptr);
+    std::fill_n(tensors, count, nullptr);
     for (std::size_t i = 0; i < slots.size(); ++i) {
       tensors[description.place_of(i)] = reinterpret_cast<goss_tensor*>(slots[i]);
     }
   });
-}
-
-goss_status goss_tensors_of_arrays(goss_comm* comm, int model, int count, const goss_array* arrays,
-                                   goss_tensor** tensors) {
-  const goss_list list{sizeof list, model, count, arrays, nullptr};
-  return goss_tensors_of_list(comm, &list, tensors);
 }
 
 goss_status goss_free_lists(goss_comm* comm, int model) {

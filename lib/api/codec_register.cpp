@@ -34,7 +34,7 @@ void expect_free_name(std::string_view name) {
   }
 }
 
-/// The struct of an older program is shorter, and its further fields count as zeros.
+/// The fields beyond `struct_size` count as zeros.
 std::shared_ptr<CodecDefinition> definition_of(const goss_codec& given) {
   constexpr std::size_t kFirstSize = offsetof(goss_codec, context) + sizeof(void*);
   if (given.struct_size < kFirstSize) {

@@ -164,14 +164,13 @@ goss_comm* create_among(Bootstrap& ranks, std::string_view config, const MpiChoi
   return made.release();
 }
 
-/// The table of an older program is shorter. If that program is compiled anew, it leaves the further fields unset.
+/// The fields beyond `struct_size` count as zeros.
 goss_messages checked_table(const goss_messages& given) {
   if (given.struct_size < offsetof(goss_messages, progress)) {
     fail(Status::argument, "messages has struct_size ", given.struct_size, ": set it to sizeof(goss_messages)");
   }
   goss_messages messages{};
-  const bool is_extended = given.struct_size >= sizeof given && given.extended == GOSS_MESSAGES_EXTENDED;
-  std::memcpy(&messages, &given, is_extended ? sizeof messages : offsetof(goss_messages, progress));
+  std::memcpy(&messages, &given, std::min(given.struct_size, sizeof messages));
   if (messages.request_bytes == 0) fail(Status::argument, "messages has request_bytes 0: set it to a request's size");
   if (messages.open == nullptr || messages.isend == nullptr || messages.irecv == nullptr || messages.any == nullptr ||
       messages.cancel == nullptr || messages.close == nullptr) {

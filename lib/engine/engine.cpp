@@ -755,14 +755,10 @@ void Engine::announce_by_endpoint() noexcept {
   endpoint_->announce_failure(news);
 }
 
-/// A mismatch is no single rank's failure, and which rank sees it first is a matter of chance. So it keeps its status.
-/// For all other failures of a peer, released programs expect `peer`.
 std::optional<Failure> Engine::announced_by(int peer) const {
   const Bytes news = halted_ ? Bytes() : endpoint_->cause_of(peer);
   if (news.empty()) return std::nullopt;
-  Failure failure = control_wire::decode_failure(news, INT_MAX);  // No stranger can write to these transports.
-  if (failure.status == Status::mismatch) return failure;
-  return Failure{peer, Status::peer, std::move(failure.sentence)};
+  return control_wire::decode_failure(news, INT_MAX);  // No stranger can write to these transports.
 }
 
 /// The ranks that go on must not take the word of a rank that is cut off itself.

@@ -5,7 +5,6 @@
 
 #include "lib/config/rules.hpp"
 #include "lib/plan/tensor_memory.hpp"
-#include "lib/pool/binding_refusal.hpp"
 #include "lib/team/further_connections.hpp"
 
 namespace gossamer {
@@ -57,8 +56,7 @@ Pool::Pool(Communicator& comm, std::uint32_t number, FunctionRef<PoolSpec()> spe
   PoolRanks ranks;
   {
     TeamCall call(team, CallHeader::Kind::pool);
-    const std::optional<Error> refusal = error_of([&] { spec_ = spec(); });
-    compare_refusals(call, binding_refusal_in(spec_.row_type), refusal);
+    call.differences(0, error_of([&] { spec_ = spec(); }));
     ranks = compare_specs(call, spec_);
     const std::optional<Error> lack = error_of([&] {
       expect_memory(team, ranks.capacities, spec_);
@@ -305,15 +303,11 @@ void Pool::load(FunctionRef<Bytes()> states) {
   const std::lock_guard one_at_a_time(call_mutex_);
   std::vector<SavedPool> saved;
   LoadedPools mine;
-  std::string reason;
   const std::optional<Error> refusal = error_of([&] {
     wait_for_deals();
     const Lock lock(mutex_);
     const SavedPool::Header now = header();
-    const Bytes bytes = states();
-    reason = binding_refusal_in({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
-    if (!reason.empty()) return;
-    saved = SavedPool::all_in(bytes);
+    saved = SavedPool::all_in(states());
     mine = LoadedPools::of(saved);
     for (const SavedPool& state : saved) {
       const SavedPool::Header& then = state.header;
@@ -326,7 +320,7 @@ void Pool::load(FunctionRef<Bytes()> states) {
   });
   const LoadedPools all = [&] {
     TeamCall call(comm_.team(), CallHeader::Kind::pool_load);
-    compare_refusals(call, reason, refusal, "cannot load its states of the pool");
+    call.differences(0, refusal, "cannot load its states of the pool");
     return LoadedPools::of_all(call.gather(mine));
   }();
   reset(all.deals);

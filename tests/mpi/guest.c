@@ -114,25 +114,24 @@ static void* meet_late_rank(void* comm) {
   return NULL;
 }
 
-/* Below MPI_THREAD_MULTIPLE the program's main thread may be inside MPI while another thread waits in the library. The
- * table of an older program is shorter, or has its last fields unset. */
+/* Below MPI_THREAD_MULTIPLE the program's main thread may be inside MPI while another thread waits in the library. A
+ * table that ends before `progress` is never polled. */
 static void other_thread(void) {
   MPI_Comm world = MPI_COMM_WORLD;
   const goss_bootstrap ranks = goss_mpi_bootstrap(&world);
   goss_messages messages = goss_mpi_messages(&world);
-  goss_comm *comm = NULL, *older = NULL;
+  goss_comm *comm = NULL, *shorter = NULL;
   pthread_t thread;
   messages.progress = count_poll;
   OK(goss_comm_create_over(&ranks, &messages, "transport==tcp", &comm));
-  if (level == MPI_THREAD_SINGLE) messages.struct_size = offsetof(goss_messages, progress);
-  if (level != MPI_THREAD_SINGLE) messages.extended = 0xA5A5A5A5;
-  OK(goss_comm_create_over(&ranks, &messages, "transport==tcp", &older));
+  messages.struct_size = offsetof(goss_messages, progress);
+  OK(goss_comm_create_over(&ranks, &messages, "transport==tcp", &shorter));
   polls = 0;
-  meet_late_rank(older);
+  meet_late_rank(shorter);
   TRUE(polls == 0);
   TRUE(pthread_create(&thread, NULL, meet_late_rank, comm) == 0 && pthread_join(thread, NULL) == 0);
   TRUE(polls == 0 || level == MPI_THREAD_MULTIPLE);
-  goss_comm_destroy(older);
+  goss_comm_destroy(shorter);
   goss_comm_destroy(comm);
 }
 

@@ -223,8 +223,7 @@ static void cause(void) {
   OK(goss_codec_register(&codec));
   goss_comm* const comm = comm_over(MPI_COMM_WORLD, BY_MPI "min_compress==0");
   MPI_Barrier(MPI_COMM_WORLD);
-  EXPECT(rank == 1 ? GOSS_ERR_ARGUMENT : GOSS_ERR_PEER,
-         goss_comm_allreduce(comm, values, values, 1009, GOSS_FLOAT32, GOSS_SUM, "complaining"));
+  EXPECT(GOSS_ERR_ARGUMENT, goss_comm_allreduce(comm, values, values, 1009, GOSS_FLOAT32, GOSS_SUM, "complaining"));
   SAYS("no tables");
   goss_comm_destroy(comm);
 }

@@ -110,7 +110,12 @@ class Average(Call):
 
 class Arrays(Call):
     class _Array(ctypes.Structure):
-        _fields_ = [("data", ctypes.c_void_p), ("dtype", ctypes.c_int), ("sides", ctypes.c_size_t * 2)]
+        _fields_ = [
+            ("data", ctypes.c_void_p),
+            ("dtype", ctypes.c_int),
+            ("sides", ctypes.c_size_t * 2),
+            ("mode", ctypes.c_int),
+        ]
 
     def begin(self):
         arrays = [self._Array(each.ctypes.data, 0, (1, *each.shape)[-2:]) for each in self.learner.gradients.values()]

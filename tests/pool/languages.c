@@ -29,7 +29,7 @@ static int is_times(float factor) {
 
 static void without_tensors(goss_comm* comm) {
   char all[6], report[GOSS_REPORT_BYTES];
-  const goss_array array = {x, GOSS_FLOAT32, 3, 2};
+  const goss_array array = {x, GOSS_FLOAT32, 3, 2, GOSS_ARRAY_BY_CODEC};
   void* memory;
   OK(goss_barrier(comm));
   OK(goss_comm_allreduce(comm, fresh(), x, 6, GOSS_FLOAT32, GOSS_SUM, NULL));
@@ -87,7 +87,7 @@ static void with_pool(goss_comm* comm) {
   char state[4096];
   size_t bytes;
   EXPECT(goss_pool_create(comm, sizeof x, 0, GOSS_KEEP_UNIFORM, &pool) == GOSS_ERR_ARGUMENT); /* Fortran refuses. */
-  EXPECT(goss_pool_create(comm, sizeof x, 0, GOSS_KEEP_UNIFORM, &pool) == GOSS_ERR_MISMATCH); /* Python refuses. */
+  EXPECT(goss_pool_create(comm, sizeof x, 0, GOSS_KEEP_UNIFORM, &pool) == GOSS_ERR_ARGUMENT); /* Python refuses. */
   OK(goss_pool_create(comm, sizeof x, 0, GOSS_KEEP_UNIFORM, &pool));
   OK(goss_pool_add(pool, fresh(), 1));
   OK(goss_pool_deal(pool));

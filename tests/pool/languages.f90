@@ -88,7 +88,7 @@ contains
     type(goss_pool) :: pool
     integer(c_int8_t), allocatable :: state(:)
     if (goss_pool_create(comm, x, -1, pool) /= GOSS_ERR_ARGUMENT) error stop "a negative capacity"
-    if (goss_pool_create(comm, x, 0, pool) /= GOSS_ERR_MISMATCH) error stop "no word of Python's refusal"
+    if (goss_pool_create(comm, x, 0, pool) /= GOSS_ERR_ARGUMENT) error stop "no word of Python's refusal"
     call goss_or_stop(goss_pool_create(comm, x, 0, pool))
     call goss_or_stop(goss_pool_add(pool, x))
     call goss_or_stop(goss_pool_deal(pool))

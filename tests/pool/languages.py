@@ -45,7 +45,7 @@ def without_tensors(comm: gossamer.Comm) -> None:
     expect_times(3, comm.broadcast(fresh(comm), 2))
     assert comm.allgather(b"abc"[comm.rank :][:1] * (comm.rank + 1)) == [b"a", b"bb", b"ccc"]
     x = fresh(comm)
-    array = (ctypes.c_size_t * 4)(x.ctypes.data, 0, 3, 2)  # a goss_array, for which Python has no class
+    array = (ctypes.c_size_t * 5)(x.ctypes.data, 0, 3, 2, 0)  # a goss_array, for which Python has no class
     assert library.goss_allreduce_arrays(comm._handle, 0, 1, array, 1, None, None) == 0
     expect_times(2, x)
     comm.zeros(16)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# simulation.sh MPIRUN SURROGATE UPGRADE: the program of docs/tutorials/simulation.md learns, and resumes to the bit.
+# simulation.sh MPIRUN SURROGATE: the program of docs/tutorials/simulation.md learns, and resumes to the bit.
 set -euo pipefail
-mpirun=$1 program=$2 upgrade=$3
+mpirun=$1 program=$2
 here=$(cd "$(dirname "$0")" && pwd)
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
@@ -30,11 +30,7 @@ grep -q "the checkpoint is of 3 ranks" fewer.log || fail "the refusal does not n
 if GOSSAMER_CODEC=int4 "$mpirun" -n 3 "$program" resumed 300 >codec.log 2>&1; then fail "int4 has resumed int8"; fi
 grep -q "the checkpoint is of another codec" codec.log || fail "the refusal does not name the cause"
 
-for commit in 2b26062 946abea; do
-  rm -rf released
-  tar -xJf "$here/checkpoint-$commit.tar.xz"
-  [ $commit != 2b26062 ] || "$mpirun" -n 3 "$upgrade" released >upgrade.log 2>&1 || fail "the upgrade has failed"
-  "$mpirun" -n 3 "$program" released 250 >released.log
-  grep -qx "resumed after step 130" released.log || fail "the checkpoint of $commit has not been resumed"
-  awk '$2 == "250:" && $4 < 15 { learnt = 1 } END { exit !learnt }' released.log || fail "its error is not below 15 %"
-done
+tar -xJf "$here/checkpoint-946abea.tar.xz"
+"$mpirun" -n 3 "$program" released 250 >released.log
+grep -qx "resumed after step 130" released.log || fail "the stored checkpoint has not been resumed"
+awk '$2 == "250:" && $4 < 15 { learnt = 1 } END { exit !learnt }' released.log || fail "its error is not below 15 %"

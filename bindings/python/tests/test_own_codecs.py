@@ -240,8 +240,8 @@ class AStrangersCodec(unittest.TestCase):
 
         gossamer.register_codec("failing", failing, from_halves)
         errors = errors_of(4, "failing", transport="inproc")
-        self.assertEqual(sorted(each.status for each in errors), [Status.ARGUMENT] + 3 * [Status.PEER])
-        cause = min(errors, key=lambda each: each.status).__cause__
+        self.assertEqual(sorted(each.status for each in errors), 4 * [Status.ARGUMENT])
+        (cause,) = {each.__cause__ for each in errors} - {None}
         self.assertIn("failing", [each.name for each in traceback.extract_tb(cause.__traceback__)])
 
     def test_is_named_once_if_its_payloads_travel_raw(self):

@@ -68,21 +68,13 @@ class Rows(unittest.TestCase):
 
 class Ranks(unittest.TestCase):
     def test_all_ranks_hear_of_a_bad_argument_on_one_rank(self):
-        def expect_refusal_of(rank, comm, error):
-            self.assertEqual(isinstance(error, gossamer.ArgumentError), comm.rank == rank)
-            if comm.rank != rank:
-                self.assertEqual(error.status, gossamer.Status.MISMATCH)
-                self.assertRegex(str(error), f"rank {rank} has refused an argument for the pool: ")
-
         def body(comm):
-            with self.assertRaisesRegex(gossamer.Error, "capacity is -1") as refusal:
+            with self.assertRaisesRegex(gossamer.ArgumentError, "rank 0 cannot" if comm.rank else "capacity is -1"):
                 comm.pool(numpy.zeros(2), capacity=comm.rank - 1)
-            expect_refusal_of(0, comm, refusal.exception)
             pool = comm.pool(numpy.zeros(2), capacity=5)
             state = pool.save()
-            with self.assertRaisesRegex(gossamer.Error, "a state is of type list") as refusal:
+            with self.assertRaisesRegex(gossamer.ArgumentError, "of type list" if comm.rank == 1 else "rank 1 cannot"):
                 pool.load([state] if comm.rank == 1 else state)
-            expect_refusal_of(1, comm, refusal.exception)
             pool.load(state)
 
         run_threads(3, body, "timeout=60")

@@ -11,7 +11,7 @@ static void check(goss_status status) {
 
 int main(int argc, char** argv) {
   static float gradient[SIZE], saved[SIZE], loaded[SIZE], zeros[SIZE];
-  goss_array layer = {gradient, GOSS_FLOAT32, 1, SIZE};
+  goss_array layer = {gradient, GOSS_FLOAT32, 1, SIZE, GOSS_ARRAY_BY_CODEC};
   int rank, ranks;
   goss_comm* comm = NULL;
   MPI_Init(&argc, &argv);

@@ -33,16 +33,11 @@ struct List {
   static double loss_of(int rank) { return 1 + (rank + 1) * 1e-10; }
   [[nodiscard]] int count() const { return static_cast<int>(arrays.size()); }
   goss_status reduce(goss_comm* comm, goss_op op, int model = 0) {
-    if (modes.empty()) return goss_allreduce_arrays(comm, model, count(), arrays.data(), op, &mine, &all);
-    const goss_list list{sizeof list, model, count(), arrays.data(), modes.data()};
-    return goss_allreduce_list(comm, &list, op, &mine, &all);
+    return goss_allreduce_arrays(comm, model, count(), arrays.data(), op, &mine, &all);
   }
   [[nodiscard]] std::vector<goss_tensor*> tensors(goss_comm* comm, int model = 0) const {
     std::vector<goss_tensor*> found(arrays.size());
-    const goss_list list{sizeof list, model, count(), arrays.data(), modes.data()};
-    ok(modes.empty() ? goss_tensors_of_arrays(comm, model, count(), arrays.data(), found.data())
-                     : goss_tensors_of_list(comm, &list, found.data()),
-       "the tensors of a list");
+    ok(goss_tensors_of_arrays(comm, model, count(), arrays.data(), found.data()), "the tensors of a list");
     return found;
   }
   [[nodiscard]] std::vector<std::vector<std::byte>> bytes() const {
@@ -52,7 +47,6 @@ struct List {
   }
 
   Shapes arrays;
-  std::vector<goss_array_mode> modes;
   std::vector<TypedValues> values;
   goss_samples mine;
   goss_samples all{-1, -1};
@@ -295,11 +289,11 @@ TEST_CASE("one rank's mistake with arrays is named on all ranks, whether the lis
        {"rank 0 asks for means and rank 2 for sums"},
        [](List& list, goss_comm* comm) { return list.reduce(comm, GOSS_SUM); }},
       {GOSS_ERR_MISMATCH, {"arrays[0] is 40 float32 on rank 0 and 40 float32 (exact) on rank 2"}, after([](List& list) {
-         list.modes = {GOSS_ARRAY_EXACT, GOSS_ARRAY_BY_CODEC};
+         list.arrays[0].mode = GOSS_ARRAY_EXACT;
        })},
       {GOSS_ERR_MISMATCH, {"arrays[1] is 40 x 50 float32 on rank 0 and missing on rank 2"}, after([](List& list) {
          list.arrays.push_back(list.arrays[1]);
-         list.modes = {GOSS_ARRAY_BY_CODEC, GOSS_ARRAY_ABSENT, GOSS_ARRAY_BY_CODEC};
+         list.arrays[1].mode = GOSS_ARRAY_ABSENT;
        })},
       {GOSS_ERR_ARGUMENT, {"weight of rank 2 is -1"}, after([](List& list) { list.mine.weight = -1; })},
       {GOSS_ERR_ARGUMENT, {"rank 2", "'array 1 of model 0"}, after([](List& list) { list.arrays[1].data = nullptr; })},
@@ -341,13 +335,10 @@ TEST_CASE("wrong descriptions of arrays are refused at once") {
     fails(reduce(1, &wrong[2], GOSS_SUM), GOSS_ERR_ARGUMENT, {"arrays[0]", "too many"}, "an overflow");
     fails(goss_tensors_of_arrays(comm, 0, 1, kLayer.data(), nullptr), GOSS_ERR_ARGUMENT, {"tensors is NULL"},
           "no room");
-    const auto unknown = static_cast<goss_array_mode>(3);
-    goss_list list{sizeof list, 0, 1, kLayer.data(), &unknown};
-    fails(goss_allreduce_list(comm, &list, GOSS_SUM, nullptr, nullptr), GOSS_ERR_ARGUMENT, {"arrays[0]: mode 3"},
-          "a mode");
-    list.struct_size = 0;
-    fails(goss_allreduce_list(comm, &list, GOSS_SUM, nullptr, nullptr), GOSS_ERR_ARGUMENT, {"struct_size"}, "no size");
-    fails(goss_tensors_of_list(comm, nullptr, nullptr), GOSS_ERR_ARGUMENT, {"list is NULL"}, "NULL");
+    for (const int leftover : {1, 2, 3}) {
+      const goss_array unset{nullptr, GOSS_FLOAT32, 1, 1, static_cast<goss_array_mode>(leftover)};
+      fails(reduce(1, &unset, GOSS_SUM), GOSS_ERR_ARGUMENT, {"arrays[0]: mode", "GOSS_ARRAY_BY_CODEC"}, "a mode");
+    }
   });
 }
 
@@ -409,8 +400,8 @@ TEST_CASE("an exact array keeps the digits of float64 beside a compressed array,
         const Shapes shapes(2, {nullptr, GOSS_FLOAT64, side, side});
         for (const goss_op op : {GOSS_SUM, GOSS_MEAN}) {
           List list(shapes, rank, 0, unequal(4)[static_cast<std::size_t>(rank)]);
-          list.modes = {GOSS_ARRAY_BY_CODEC, GOSS_ARRAY_EXACT};
-          ok(list.reduce(comm, op, 1 + op), "goss_allreduce_list");
+          list.arrays[1].mode = GOSS_ARRAY_EXACT;
+          ok(list.reduce(comm, op, 1 + op), "goss_allreduce_arrays");
           const auto wanted = plain_results(shapes, unequal(4), 0, op);
           std::array<double, 2> errors{};
           for (std::size_t i = 0; i < 2 * side * side; ++i) {
@@ -434,10 +425,10 @@ TEST_CASE("absent arrays change no tensor, and arrays that change their places u
       for (int call = 0; call < 4; ++call) {
         List list({kLayer[1], kLayer[1], kLayer[1]}, rank, call);
         const std::size_t place = moves && call % 2 == 1 ? 2 : 1;
-        list.modes.assign(3, GOSS_ARRAY_ABSENT);
-        list.modes[place] = GOSS_ARRAY_BY_CODEC;
+        for (goss_array& array : list.arrays) array.mode = GOSS_ARRAY_ABSENT;
+        list.arrays[place].mode = GOSS_ARRAY_BY_CODEC;
         const auto before = list.bytes();
-        ok(list.reduce(comm, GOSS_SUM, 3), "goss_allreduce_list");
+        ok(list.reduce(comm, GOSS_SUM, 3), "goss_allreduce_arrays");
         std::vector<goss_tensor*> wanted(3);
         wanted[place] = List({kLayer[1]}, rank, 0).tensors(comm, 3).front();
         expect(list.tensors(comm, 3) == wanted, "the list has other tensors");

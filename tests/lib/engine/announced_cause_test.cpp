@@ -33,7 +33,7 @@ TEST_CASE("a mismatch between neighbours reaches the threads that exchange nothi
 /// The codec sends nothing, and fails on the thread that has set this text.
 thread_local const char* complaint = nullptr;
 
-TEST_CASE("the other threads get PEER with the words of one thread's codec, also if these are too long to send whole") {
+TEST_CASE("the error of one thread's codec reaches all threads, also if its text is too long to be sent whole") {
   const goss_codec codec{
       .struct_size = sizeof(goss_codec),
       .name = "complaining",
@@ -56,9 +56,8 @@ TEST_CASE("the other threads get PEER with the words of one thread's codec, also
       std::vector<float> data(kCount, 1);
       group.barrier();
       if (rank == 3) complaint = text.c_str();
-      const goss_status expected = rank == 3 ? GOSS_ERR_ARGUMENT : GOSS_ERR_PEER;
-      fails(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), expected, {"no tables"}, "the first call");
-      fails(goss_barrier(comm.get()), expected, {"rank 3", "no tables"}, "a later call");
+      fails(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), GOSS_ERR_ARGUMENT, {"no tables"}, "the first call");
+      fails(goss_barrier(comm.get()), GOSS_ERR_ARGUMENT, {"rank 3", "no tables"}, "a later call");
     }));
   }
   goss_codec_unregister("complaining");

@@ -59,9 +59,6 @@ goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const g
                                   const goss_samples* mine, goss_samples* all);
 goss_status goss_tensors_of_arrays(goss_comm* comm, int model, int count, const goss_array* arrays,
                                    goss_tensor** tensors);
-goss_status goss_allreduce_list(goss_comm* comm, const goss_list* list, goss_op op, const goss_samples* mine,
-                                goss_samples* all);
-goss_status goss_tensors_of_list(goss_comm* comm, const goss_list* list, goss_tensor** tensors);
 goss_status goss_free_lists(goss_comm* comm, int model);
 goss_status goss_average(int count, goss_tensor* const* tensors, void* const* data, double* weight);
 goss_status goss_iaverage(int count, goss_tensor* const* tensors, void* const* data, double* weight,

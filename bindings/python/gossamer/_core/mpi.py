@@ -16,7 +16,6 @@ from typing import Any, Callable, Optional
 from .signals import interruptions
 
 _FUNNELED, _MULTIPLE = 0, 2  # goss_threads
-_EXTENDED = 0x676F7373  # GOSS_MESSAGES_EXTENDED
 _Request = ctypes.c_int64  # holds a key of _Channel.requests
 _int, _pointer, _size = ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t
 _End = ctypes.CFUNCTYPE(None, _pointer)
@@ -46,7 +45,6 @@ class Messages(ctypes.Structure):
         ("progress", _Progress),
         ("error_string", _pointer),  # NULL, since MPI's errors are printed as exceptions
         ("needs_threads", _int),
-        ("extended", ctypes.c_uint32),
     ]
 
 
@@ -193,7 +191,7 @@ def messages_of(group: Any) -> Optional[Messages]:
     threads = _MULTIPLE if _has_world(mpi) and mpi.Query_thread() == mpi.THREAD_MULTIPLE else _FUNNELED
     sizes = ctypes.sizeof(Messages), ctypes.sizeof(_Request)
     functions = _open, _isend, _irecv, _any, _cancel, _close, _progress_of(mpi)
-    return Messages(*sizes, threads, 0, group, *functions, needs_threads=1, extended=_EXTENDED)
+    return Messages(*sizes, threads, 0, group, *functions, needs_threads=1)
 
 
 def abort_at_exit() -> None:

@@ -26,11 +26,6 @@ _WHEN_FULL = {"wait": 0, "drop": 1}  # goss_when_full
 _IN_THIS_PROCESS = "give a DataLoader num_workers=0, or draw in a thread (docs/pool.md)"
 
 
-def _for_other_ranks(reason: object) -> bytes:
-    """The argument by which the C call tells all ranks of a refusal: see lib/pool/binding_refusal.hpp."""
-    return f"GOSSREFU{reason}".encode(errors="replace")
-
-
 def _count(name: str, value: int) -> int:
     if not hasattr(value, "__index__") or not 0 <= operator.index(value) < 1 << 63:
         refuse(f"{name} is {value!r}: pass a number of rows, from 0")
@@ -89,9 +84,8 @@ class Pool(Closing):
                 min_rows=_count("min_rows", how.min_rows),
                 model_bytes=0 if self._model is None else self._model.bytes,
             )
-        except ArgumentError as error:
-            options = _library.PoolOptions(ctypes.sizeof(_library.PoolOptions), row_type=_for_other_ranks(error))
-            library.goss_pool_create_with(comm._handle, 1, 0, ctypes.byref(options), made)
+        except ArgumentError:
+            library.goss_pool_create_with(comm._handle, 0, 0, None, made)  # The other ranks hear of this refusal.
             raise
         self._ends = list(itertools.accumulate((each.bytes for each in self._fields), initial=0))
         comm._check(library.goss_pool_create_with(comm._handle, self._ends[-1], capacity, ctypes.byref(options), made))
@@ -187,11 +181,9 @@ class Pool(Closing):
         another number of ranks, a rank passes several states or none."""
         for state in states:
             if not isinstance(state, (bytes, bytearray, memoryview)):
-                reason = f"a state is {kind_of(state)}: pass the bytes that save() has returned, as load(*states)"
-                refusal = _for_other_ranks(reason)
                 with self._open() as handle:
-                    library.goss_pool_load(handle, refusal, len(refusal))
-                refuse(reason)
+                    library.goss_pool_load(handle, None, 1)  # The other ranks hear of this refusal.
+                refuse(f"a state is {kind_of(state)}: pass the bytes that save() has returned, as load(*states)")
         joined = b"".join(states)
         self._call(library.goss_pool_load, joined, len(joined))
 

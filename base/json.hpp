@@ -1,36 +1,17 @@
 #pragma once
 
-#include <cstdint>
-#include <span>
+// nlohmann-json takes seconds to compile, so only sources include this header.
+#include <nlohmann/json.hpp>
 #include <string>
-#include <string_view>
 
 namespace gossamer {
 
-/// Writes one JSON value from left to right, with commas and indentation. The caller calls close() once for each
-/// open_object() and open_array().
-class JsonWriter {
- public:
-  void open_object(std::string_view key = {});
-  void open_array(std::string_view key = {});
-  void close();  ///< ends the innermost object or array
+/// Its objects keep their keys in the order of insertion.
+using Json = nlohmann::ordered_json;
 
-  void text(std::string_view key, std::string_view value);
-  void number(std::string_view key, double value);  ///< null when not finite
-  void integer(std::string_view key, std::uint64_t value);
-  void flag(std::string_view key, bool value);
-  void numbers(std::string_view key, std::span<const double> values);
-
-  [[nodiscard]] const std::string& str() const noexcept { return out_; }
-
- private:
-  void begin(std::string_view key);
-  void quote(std::string_view value);
-  void put(double value);
-
-  std::string out_;
-  std::string closers_;
-  bool first_ = true;
-};
+/// Bytes that are not UTF-8 become U+FFFD, and numbers that are not finite become null.
+inline std::string json_text(const Json& value) {
+  return value.dump(2, ' ', false, Json::error_handler_t::replace);
+}
 
 }  // namespace gossamer

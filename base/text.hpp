@@ -6,10 +6,8 @@
 /// The names of tensors, hosts and files may have any bytes.
 namespace gossamer {
 
-/// Returns valid UTF-8. Bytes that are not UTF-8 count as Latin-1.
-std::string as_utf8(std::string_view text);
-
-/// The same with a space for each control character. The result neither ends a line nor commands a terminal.
+/// Returns valid UTF-8 with a space for each control character, and U+FFFD for bytes that are not UTF-8. The result
+/// neither ends a line nor commands a terminal.
 std::string as_line(std::string_view text);
 
 /// Changes only the letters A to Z, in any locale.

@@ -60,26 +60,30 @@ gossamer_require_version(Boost ${Boost_VERSION_MAJOR}.${Boost_VERSION_MINOR} 1.7
 find_package(Eigen3 QUIET NO_MODULE)
 gossamer_require(Eigen3_FOUND libeigen3-dev)
 gossamer_require_version(Eigen ${Eigen3_VERSION} 3.3)
+find_package(nlohmann_json QUIET)
+gossamer_require(nlohmann_json_FOUND nlohmann-json3-dev)
+gossamer_require_version(nlohmann-json ${nlohmann_json_VERSION} 3.10)
+pkg_check_modules(LIBZIP IMPORTED_TARGET libzip)  # for the command's readers, which the tests link too
 
 if(GOSSAMER_BUILD_TESTS)
   find_path(DOCTEST_INCLUDE_DIR doctest/doctest.h)
-  find_path(NLOHMANN_JSON_INCLUDE_DIR nlohmann/json.hpp)
   find_library(LAPACK_LIBRARY NAMES lapack openblas)
   find_program(LOCALEDEF localedef)
   find_path(LOCALE_SOURCES tr_TR PATHS /usr/share/i18n/locales)
-  if(NOT (UCX_FOUND AND DOCTEST_INCLUDE_DIR AND NLOHMANN_JSON_INCLUDE_DIR AND LAPACK_LIBRARY AND LOCALEDEF
-      AND LOCALE_SOURCES))
-    message(WARNING "The tests are left out: they need UCX, doctest, nlohmann-json, LAPACK and the sources of locales. "
+  if(NOT (UCX_FOUND AND DOCTEST_INCLUDE_DIR AND LIBZIP_FOUND AND LAPACK_LIBRARY AND LOCALEDEF AND LOCALE_SOURCES))
+    message(WARNING "The tests are left out: they need UCX, doctest, libzip, LAPACK and the sources of locales. "
       "scripts/install_deps.sh installs everything; -DBUILD_TESTING=OFF says that you want none.")
     set(GOSSAMER_BUILD_TESTS OFF)
   endif()
 endif()
 find_package(CLI11 QUIET)  # not required for examples and convergence tests, which are left out without it
-if(SKBUILD AND NOT CLI11_FOUND)
-  message(WARNING "The gossamer command is left out of this Python package: it needs CLI11 (libcli11-dev)")
+if(SKBUILD AND NOT (CLI11_FOUND AND LIBZIP_FOUND))
+  message(WARNING "The gossamer command is left out of this Python package: it needs libcli11-dev and libzip-dev")
   set(GOSSAMER_BUILD_TOOLS OFF)
 endif()
 if(GOSSAMER_BUILD_TOOLS)
   gossamer_require(CLI11_FOUND libcli11-dev "-DGOSSAMER_BUILD_TOOLS=OFF leaves out the gossamer command.")
   gossamer_require_version(CLI11 ${CLI11_VERSION} 2.1)
+  gossamer_require(LIBZIP_FOUND libzip-dev "-DGOSSAMER_BUILD_TOOLS=OFF leaves out the gossamer command.")
+  gossamer_require_version(libzip ${LIBZIP_VERSION} 1.5)
 endif()

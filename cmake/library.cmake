@@ -5,7 +5,7 @@
 add_library(gossamer_internals INTERFACE)
 target_include_directories(gossamer_internals INTERFACE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/include)
 target_link_libraries(gossamer_internals INTERFACE PkgConfig::HWLOC PkgConfig::HWY PkgConfig::PUGIXML Threads::Threads
-  ${CMAKE_DL_LIBS})
+  nlohmann_json::nlohmann_json ${CMAKE_DL_LIBS})
 # Processors whose best instruction set is SSSE3 take the scalar kernels. One form of SVE serves all its processors.
 set(unused_targets "HWY_SSSE3|HWY_SVE2|HWY_SVE_256|HWY_SVE2_128")
 if(GOSSAMER_SANITIZE)

@@ -63,6 +63,7 @@ provide_dependencies() {
   has_package hwloc 2.1 || libraries+=(libhwloc libxml2-devel)  # pkg-config wants libxml2 for hwloc.
   has_package libhwy 1.0.3 || libraries+=(libhwy)
   has_package pugixml 1.11 || libraries+=(pugixml)
+  has_package libzip 1.5 || libraries+=(libzip)
   if [ ${#libraries[@]} -gt 0 ]; then
     fetch "$1" "${libraries[@]}"
     PKG_CONFIG_PATH=$1/lib/pkgconfig:$PKG_CONFIG_PATH
@@ -72,6 +73,7 @@ provide_dependencies() {
   compiles boost/version.hpp 'BOOST_VERSION >= 107400' || headers+=(libboost-headers)
   has_package eigen3 3.3 || headers+=(eigen=3.4)
   compiles CLI/Version.hpp 'CLI11_VERSION_MAJOR * 100 + CLI11_VERSION_MINOR >= 201' || headers+=(cli11)
+  has_package nlohmann_json 3.10 || headers+=(nlohmann_json)
   has_package libssl 1.1.1 || headers+=(openssl)
   # Of UCX only the headers are used. The library opens the UCX that it finds when it runs, from this version on.
   has_package ucx 1.13 || ! conda_tool >/dev/null 2>&1 || headers+=(ucx=1.13)

@@ -8,12 +8,12 @@ set -euo pipefail
 library=(
   g++ cmake ninja-build pkg-config ccache                      # build
   libucx-dev libhwloc-dev libhwy-dev libpugixml-dev            # transport, placement, SIMD, graphs in XML
-  libssl-dev                                                   # TLS
-  libboost-dev libeigen3-dev libcli11-dev                      # header libraries
+  libssl-dev libzip-dev                                        # TLS; files of NumPy, for the command
+  libboost-dev libeigen3-dev libcli11-dev nlohmann-json3-dev   # header libraries
 )
 mpi=(openmpi-bin libopenmpi-dev gfortran)                      # mpicc, mpifort, mpirun; the adapter to MPI programs
 quick=(
-  doctest-dev nlohmann-json3-dev liblapack-dev locales         # libraries and locales of the tests
+  doctest-dev liblapack-dev locales                            # libraries and locales of the tests
   make gfortran help2man git                                   # projects that use the library; man pages; checks.py
   python3-numpy                                                # arrays of the Python module, files of gradients
   python3 iproute2 graphviz valgrind                           # scripts, emulated hosts, files of graphs, instructions

@@ -300,31 +300,27 @@ void print_text(const AdviseOptions& options, const Machine& machine, const Advi
 }
 
 void print_json(const AdviseOptions& options, const Machine& machine, const Advice& advice) {
-  JsonWriter out;
-  out.open_object();
-  out.text("model", options.model);
-  out.integer("ranks", static_cast<std::uint64_t>(machine.ranks));
-  out.text("links", machine.links);
-  out.number("latency_seconds", machine.costs.latency_seconds);
-  out.number("seconds_per_byte", machine.costs.seconds_per_byte);
-  out.open_array("codecs");
+  Json out;
+  out["model"] = options.model;
+  out["ranks"] = machine.ranks;
+  out["links"] = machine.links;
+  out["latency_seconds"] = machine.costs.latency_seconds;
+  out["seconds_per_byte"] = machine.costs.seconds_per_byte;
+  out["codecs"] = Json::array();
   for (const Row& row : advice.rows) {
-    out.open_object();
-    out.text("codec", row.codec);
-    out.number("seconds", row.seconds);
-    out.number("bytes_sent", row.bytes);
-    out.number("work_seconds", row.work_seconds);
-    out.close();
+    Json& entry = out["codecs"].emplace_back();
+    entry["codec"] = row.codec;
+    entry["seconds"] = row.seconds;
+    entry["bytes_sent"] = row.bytes;
+    entry["work_seconds"] = row.work_seconds;
   }
-  out.close();
-  out.text("configuration", "topology=" + machine.topology + " codec=" + advice.best.codec);
-  out.text("topology_reason", machine.reason);
+  out["configuration"] = "topology=" + machine.topology + " codec=" + advice.best.codec;
+  out["topology_reason"] = machine.reason;
   if (advice.outer) {
-    out.text("outer_configuration", advice.outer->configuration());
-    out.number("outer_bytes_sent", advice.outer_exchange.bytes);
+    out["outer_configuration"] = advice.outer->configuration();
+    out["outer_bytes_sent"] = advice.outer_exchange.bytes;
   }
-  out.close();
-  std::printf("%s\n", out.str().c_str());
+  std::puts(json_text(out).c_str());
 }
 
 void advise(const AdviseOptions& options, const Model& model, const Machine& machine) {

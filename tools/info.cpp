@@ -237,76 +237,49 @@ void print_machine() {
   std::printf("\n");
 }
 
-void write_keys(JsonWriter& out, std::string_view name, std::span<const Key> keys) {
-  out.open_array(name);
-  for (const Key& key : keys) {
-    out.open_object();
-    out.text("key", key.name);
-    out.text("default", key.fallback);
-    out.text("meaning", key.meaning);
-    out.close();
-  }
-  out.close();
+Json json_of_keys(std::span<const Key> keys) {
+  Json out = Json::array();
+  for (const Key& key : keys) out.push_back({{"key", key.name}, {"default", key.fallback}, {"meaning", key.meaning}});
+  return out;
 }
 
-void write_items(JsonWriter& out, std::string_view name, const std::vector<Item>& items) {
-  out.open_array(name);
-  for (const Item& item : items) {
-    out.open_object();
-    out.text("name", item.name);
-    out.text("summary", item.summary);
-    write_keys(out, "keys", item.keys);
-    out.close();
-  }
-  out.close();
-}
-
-void write_listings(JsonWriter& out, const std::vector<Listing>& shown) {
+Json json_of_listings(const std::vector<Listing>& shown) {
+  Json out = Json::object();
   for (const Listing& listing : shown) {
-    listing.keys.empty() ? write_items(out, listing.name, listing.items) : write_keys(out, listing.name, listing.keys);
+    Json& entries = out[std::string(listing.name)] = json_of_keys(listing.keys);
+    if (!listing.keys.empty()) continue;
+    for (const Item& item : listing.items) {
+      entries.push_back({{"name", item.name}, {"summary", item.summary}, {"keys", json_of_keys(item.keys)}});
+    }
   }
+  return out;
 }
 
 void print_listings_as_json(const std::vector<Listing>& shown) {
-  JsonWriter out;
-  out.open_object();
-  write_listings(out, shown);
-  out.close();
-  std::printf("%s\n", out.str().c_str());
-}
-
-void write_rules(JsonWriter& out) {
-  out.open_array("rules");
-  for (const Rule& rule : rules()) {
-    out.open_object();
-    out.text("refuses", name_of(rule.refused));
-    out.text("first", rule.first);
-    out.text("second", rule.second);
-    out.text("message", rule.message);
-    out.close();
-  }
-  out.close();
+  std::puts(json_text(json_of_listings(shown)).c_str());
 }
 
 void print_json() {
-  JsonWriter out;
-  out.open_object();
-  out.text("version", GOSSAMER_VERSION);
-  out.text("compiler", GOSSAMER_COMPILER);
-  out.text("build_type", GOSSAMER_BUILD_TYPE);
-  out.text("sanitizers", GOSSAMER_SANITIZERS);
-  out.text("instruction_sets", instruction_sets());
-  write_listings(out, listings());
-  write_rules(out);
-  out.open_object("in_use");
-  for (const TransportEntry& entry : transports()) out.text(entry.name, devices_of(entry));
-  out.text("numa", NumaNodes::find().describe());
-  out.text("rdma", describe_rdma());
-  out.text("gpus", DeviceArray::describe_devices());
-  out.text("gpu_kernels", kernels_for_devices());
-  out.close();
-  out.close();
-  std::printf("%s\n", out.str().c_str());
+  Json out;
+  out["version"] = GOSSAMER_VERSION;
+  out["compiler"] = GOSSAMER_COMPILER;
+  out["build_type"] = GOSSAMER_BUILD_TYPE;
+  out["sanitizers"] = GOSSAMER_SANITIZERS;
+  out["instruction_sets"] = instruction_sets();
+  out.update(json_of_listings(listings()));
+  for (const Rule& rule : rules()) {
+    out["rules"].push_back({{"refuses", name_of(rule.refused)},
+                            {"first", rule.first},
+                            {"second", rule.second},
+                            {"message", rule.message}});
+  }
+  Json& in_use = out["in_use"];
+  for (const TransportEntry& entry : transports()) in_use[std::string(entry.name)] = devices_of(entry);
+  in_use["numa"] = NumaNodes::find().describe();
+  in_use["rdma"] = describe_rdma();
+  in_use["gpus"] = DeviceArray::describe_devices();
+  in_use["gpu_kernels"] = kernels_for_devices();
+  std::puts(json_text(out).c_str());
 }
 
 /// Makes a communicator and prints rank 0's goss_comm_describe: what `auto` has chosen, why, and the measured links.

@@ -62,37 +62,33 @@ Cells timing_cells(const Cluster& cluster, const Subject& subject, const Timing&
           fixed(timing.messages, 0)};
 }
 
-void write_cluster(JsonWriter& out, const Cluster& cluster) {
-  out.integer("ranks", static_cast<std::uint64_t>(cluster.ranks));
-  out.integer("hosts", static_cast<std::uint64_t>(cluster.hosts()));
-  out.integer("racks", static_cast<std::uint64_t>(cluster.racks()));
-  out.number("latency_seconds", cluster.link.latency_seconds);
-  out.number("bytes_per_second", cluster.link.bytes_per_second);
-  if (cluster.hosts_per_rack > 0) out.number("uplink_bytes_per_second", cluster.uplink_bytes_per_second);
+void write_cluster(Json& out, const Cluster& cluster) {
+  out["ranks"] = cluster.ranks;
+  out["hosts"] = cluster.hosts();
+  out["racks"] = cluster.racks();
+  out["latency_seconds"] = cluster.link.latency_seconds;
+  out["bytes_per_second"] = cluster.link.bytes_per_second;
+  if (cluster.hosts_per_rack > 0) out["uplink_bytes_per_second"] = cluster.uplink_bytes_per_second;
 }
 
-void write_making(JsonWriter& out, const Making& making) {
-  out.open_object("communicator");
-  out.number("seconds", making.seconds);
-  out.number("processor_seconds", making.processor_seconds);
-  out.number("memory_bytes", making.memory_bytes);
-  out.integer("bootstrap_rounds", making.bootstrap_rounds);
-  out.integer("bootstrap_bytes", making.bootstrap_bytes);
-  out.close();
+void write_making(Json& out, const Making& making) {
+  out["seconds"] = making.seconds;
+  out["processor_seconds"] = making.processor_seconds;
+  out["memory_bytes"] = making.memory_bytes;
+  out["bootstrap_rounds"] = making.bootstrap_rounds;
+  out["bootstrap_bytes"] = making.bootstrap_bytes;
 }
 
-void write_timing(JsonWriter& out, const Subject& subject, const Timing& timing) {
-  out.open_object();
-  out.text("codec", subject.codec);
-  out.integer("bytes", subject.bytes);
-  out.flag("dry_run", subject.is_dry);
-  if (timing.bits != Timing::Bits::not_compared) out.flag("same_bits", timing.bits == Timing::Bits::same);
-  if (subject.codec_bytes_per_second > 0) out.number("codec_bytes_per_second", subject.codec_bytes_per_second);
-  out.number("seconds", timing.seconds);
-  out.number("wire_seconds", timing.wire_seconds);
-  out.number("bytes_sent", timing.bytes_sent);
-  out.number("messages", timing.messages);
-  out.close();
+void write_timing(Json& out, const Subject& subject, const Timing& timing) {
+  out["codec"] = subject.codec;
+  out["bytes"] = subject.bytes;
+  out["dry_run"] = subject.is_dry;
+  if (timing.bits != Timing::Bits::not_compared) out["same_bits"] = timing.bits == Timing::Bits::same;
+  if (subject.codec_bytes_per_second > 0) out["codec_bytes_per_second"] = subject.codec_bytes_per_second;
+  out["seconds"] = timing.seconds;
+  out["wire_seconds"] = timing.wire_seconds;
+  out["bytes_sent"] = timing.bytes_sent;
+  out["messages"] = timing.messages;
 }
 
 }  // namespace
@@ -117,19 +113,16 @@ void print_simulation(const Experiment& experiment, const Outcome& outcome) {
 }
 
 void print_simulation_json(const Experiment& experiment, const Outcome& outcome) {
-  JsonWriter out;
-  out.open_object();
-  out.text("version", goss_version());
+  Json out;
+  out["version"] = goss_version();
   write_cluster(out, experiment.cluster);
-  out.text("op", experiment.mixes ? "mix" : "allreduce");
-  out.text("route", outcome.making.route);
-  write_making(out, outcome.making);
-  out.open_array("results");
+  out["op"] = experiment.mixes ? "mix" : "allreduce";
+  out["route"] = outcome.making.route;
+  write_making(out["communicator"], outcome.making);
+  out["results"] = Json::array();
   for (std::size_t i = 0; i < outcome.timings.size(); ++i)
-    write_timing(out, experiment.subjects[i], outcome.timings[i]);
-  out.close();
-  out.close();
-  std::printf("%s\n", out.str().c_str());
+    write_timing(out["results"].emplace_back(), experiment.subjects[i], outcome.timings[i]);
+  std::puts(json_text(out).c_str());
 }
 
 }  // namespace gossamer::tools

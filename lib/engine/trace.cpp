@@ -10,23 +10,10 @@
 #include <utility>
 
 #include "base/descriptors.hpp"
+#include "base/json.hpp"
 #include "base/number.hpp"
-#include "base/text.hpp"
 
 namespace gossamer {
-namespace {
-
-/// `text` within a JSON string.
-std::string escaped(std::string_view text) {
-  std::string out;
-  for (const char letter : as_utf8(text)) {
-    if (letter == '"' || letter == '\\') out += '\\';
-    out += static_cast<unsigned char>(letter) < 0x20 ? ' ' : letter;
-  }
-  return out;
-}
-
-}  // namespace
 
 Trace::Trace(const std::string& file, int rank, const Log& log, int number) : log_(log), rank_(rank), number_(number) {
   for (;; ++number_) {
@@ -73,8 +60,8 @@ void Trace::call(const char* operation, const Call& call, Clock::time_point star
   const auto microseconds = [](Ticks time) { return sentence(time.count() / 10, '.', time.count() % 10); };
   std::lock_guard lock(mutex_);
   const std::string event = sentence(
-      std::exchange(first_, false) ? "" : ",\n", R"({"name":")", operation, ' ', escaped(call.name()),
-      R"(","ph":"X","pid":)", rank_, R"(,"tid":)", free_track(from, end), R"(,"ts":)", microseconds(from), R"(,"dur":)",
+      std::exchange(first_, false) ? "" : ",\n", R"({"name":)", json_text(sentence(operation, ' ', call.name())),
+      R"(,"ph":"X","pid":)", rank_, R"(,"tid":)", free_track(from, end), R"(,"ts":)", microseconds(from), R"(,"dur":)",
       microseconds(end - from), R"(,"args":{"bytes_sent":)", call.traffic.sent, R"(,"bytes_received":)",
       call.traffic.received, R"(,"encode_us":)", fixed(call.time.encode * 1e6, 1), R"(,"reduce_us":)",
       fixed(call.time.reduce * 1e6, 1), R"(,"decode_us":)", fixed(call.time.decode * 1e6, 1), "}}");

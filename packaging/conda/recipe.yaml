@@ -36,7 +36,9 @@ requirements:
     - libhwloc
     - libhwy
     - libxml2-devel  # which pkg-config wants for hwloc
+    - libzip
     - ${{ mpi }}
+    - nlohmann_json
     - openssl
     - pugixml
     - ucx
@@ -48,7 +50,7 @@ tests:
 
 about:
   summary: Compressed averaging of gradients between ranks, without a master
-  license: BSD-3-Clause AND Apache-2.0 AND BSD-3-Clause-Open-MPI AND BSL-1.0 AND MIT AND MPL-2.0
+  license: BSD-3-Clause AND Apache-2.0 AND BSD-3-Clause-Open-MPI AND BSL-1.0 AND MIT AND MPL-2.0 AND Zlib
   license_file:
     - LICENSE
     - licenses/

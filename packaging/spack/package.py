@@ -24,7 +24,9 @@ class Gossamer(CMakePackage):
     depends_on("pkgconfig", type="build")
     depends_on("boost@1.74:", type="build")  # headers only, which every variant has
     depends_on("eigen@3.3:", type="build")
+    depends_on("nlohmann-json@3.10:", type="build")
     depends_on("cli11@2.1:", type="build", when="+tools")
+    depends_on("libzip@1.5:", when="+tools")
     depends_on("ucx@1.13:", when="+ucx")
     depends_on("ucx+verbs+rc+ud+dc+mlx5_dv+cma", when="+rdma")  # Spack's default knows TCP and shared memory only
     depends_on("hwloc@2.1:")

@@ -35,13 +35,17 @@ build_dependencies() (
   cp -a "$3/hwloc" . && cd hwloc && ./configure --host "$processor-linux-gnu" --prefix "$1" --enable-static \
     --disable-{shared,io,libxml2,cairo,libudev} && make -j "$(nproc)" -C hwloc install && make -C include install &&
     cp hwloc.pc "$1/lib/pkgconfig" && cd .. || exit
-  for name in highway pugixml; do
+  cp -a "$3/zlib" . && cd zlib && ./configure --static --prefix "$1" && make install && cd .. || exit
+  for name in highway pugixml libzip; do
     cmake -S "$3/$name" -B $name -G Ninja --install-prefix "$1" -DCMAKE_INSTALL_LIBDIR=lib -DCMAKE_BUILD_TYPE=Release \
-      -DCMAKE_SYSTEM_NAME=Linux -DBUILD_TESTING=OFF -DHWY_ENABLE_{CONTRIB,EXAMPLES,TESTS}=OFF &&
-      cmake --build $name --target install || exit
+      -DCMAKE_SYSTEM_NAME=Linux -DBUILD_TESTING=OFF -DHWY_ENABLE_{CONTRIB,EXAMPLES,TESTS}=OFF \
+      -DBUILD_{SHARED_LIBS,TOOLS,REGRESS,EXAMPLES,DOC}=OFF -DENABLE_{BZIP2,LZMA,GNUTLS,MBEDTLS,OPENSSL}=OFF \
+      -DZLIB_ROOT="$1" && cmake --build $name --target install || exit
   done
-  cp -a /usr/include/{boost,eigen3,CLI,openssl,ucm,ucp,ucs,uct} "$(pkg-config --variable includedir pmix)"/pmix* "$1/include" &&
-    cp -a /usr/share/eigen3 "$1/share" && cp -a /usr/share/cmake/CLI11 "$1/share/cmake" || exit
+  sed -i '/^Libs:/s/$/ -lz/' "$1/lib/pkgconfig/libzip.pc" || exit
+  cp -a /usr/include/{boost,eigen3,CLI,nlohmann,openssl,ucm,ucp,ucs,uct} "$1/include" &&
+    cp -a "$(pkg-config --variable includedir pmix)"/pmix* "$1/include" && cp -a /usr/share/eigen3 "$1/share" &&
+    cp -a /usr/share/cmake/{CLI11,nlohmann_json} "$1/share/cmake" || exit
   cp -a /usr/include/*-linux-gnu/openssl "$1/include" || exit  # These two headers fit both processors.
   for name in ucx pmix libssl; do
     printf 'Name: %s\nDescription: headers\nVersion: %s\nCflags: -I%s\n' $name "$(pkg-config --modversion $name)" \
@@ -54,7 +58,7 @@ build_dependencies() (
 install_tools() { install_packages "${@:1:$#-1}" && "$1/bin/pip" install --no-deps --no-compile "${*: -1}"; }
 
 [ ! -t 1 ] || echo "Building for $processor, which takes some minutes …"
-sources=$(with_sources hwloc highway pugixml)
+sources=$(with_sources hwloc highway pugixml libzip zlib)
 dependencies=$(cached build_dependencies "wheel-$processor" "$sources" "$CXX")
 tools=$(cached install_tools auditwheel build patchelf wheel jaxlib==0.10.2)
 rm -rf "$raw"

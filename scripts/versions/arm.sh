@@ -17,7 +17,7 @@ esac
 
 "$root/scripts/install_deps.sh" g++-aarch64-linux-gnu qemu-user
 sysroot=$(with_debian arm64 libc6-dev libstdc++-12-dev lib{hwy,hwloc,pugixml,ssl,ucx,lapack,boost-graph,eigen3,cli11}-dev \
-  doctest-dev nlohmann-json3-dev libssl3 python3)
+  libzip-dev doctest-dev nlohmann-json3-dev libssl3 python3)
 libraries=$sysroot/usr/lib/aarch64-linux-gnu
 # The packages' scripts would make these links.
 ln -sf "$libraries"/lapack/liblapack.so* "$libraries"/blas/libblas.so* "$libraries"

@@ -2,13 +2,9 @@
 #include "base/long_wait.hpp"
 
 #include <doctest/doctest.h>
-#include <fcntl.h>
 
-#include <cstdlib>
 #include <thread>
 
-#include "base/progress_bar.hpp"
-#include "tests/support/skip.hpp"
 #include "tests/support/warnings.hpp"
 
 namespace gossamer::test::long_wait_test {
@@ -56,23 +52,6 @@ TEST_CASE("an interruption concerns one thread, and lasts until the question is 
   CHECK(questions == 1);
   set_interruption(nullptr);
   CHECK_FALSE(is_interrupted());
-}
-
-TEST_CASE("a progress bar shows on a terminal, and in no file") {
-  const WarningsFile file;
-  ProgressBar("state", file.file.get()).show(1, 4);
-  CHECK(file.text() == "");
-
-  const Fd screen(posix_openpt(O_RDWR | O_NOCTTY));
-  if (!screen.valid() || unlockpt(screen.get()) != 0) return test::skip("this machine has no terminals");
-  const Fd terminal(open(ptsname(screen.get()), O_WRONLY | O_NOCTTY));
-  REQUIRE(terminal.valid());
-  ProgressBar("state", terminal.get()).show(1'000'000, 4'000'000);
-  const std::string expected = "\rstate [#####...............] 1.0 of 4.0 MB\x1b[K\r\x1b[K";
-  REQUIRE(write(terminal.get(), "$", 1) == 1);
-  std::string shown;
-  for (char letter = 0; read(screen.get(), &letter, 1) == 1 && letter != '$';) shown += letter;
-  CHECK(shown == expected);
 }
 
 }  // namespace

@@ -24,5 +24,5 @@ mapfile -t command < <(find "$GOSSAMER_BUILD/tools/CMakeFiles/"{gossamer_tool,go
 g++ -std=c++20 -Wall -Wextra -Werror -Wno-mismatched-new-delete -Wno-subobject-linkage -Iextended.d -I"$sources" \
   -I"$sources/include" "$1" "$unit" "${command[@]}" \
   "$GOSSAMER_BUILD/"{tools/{simulate/libgossamer_simulation,gradient_files/libgossamer_gradient_files}.a,libgossamer_core.a} \
-  $(pkg-config --libs hwloc libhwy pugixml) -pthread -ldl -o extended
+  $(pkg-config --libs hwloc libhwy pugixml libzip) -pthread -ldl -o extended
 ./extended perf --inproc 5 "${options[@]}" --check --begin 64K --end 64K --iterations 2

@@ -70,7 +70,7 @@ def sum_ones(config):
 
 def earlier_checkpoint():
     """What `gossip` returns after two rounds of CHOCO, as the first versions of GOSSTSR4 saved it: without positions."""
-    with numpy.load(pathlib.Path(__file__).parents[1] / "compat" / "choco-without-positions.npz") as saved:
+    with numpy.load(Path(__file__).parents[1] / "compat" / "choco-without-positions.npz") as saved:
         return [(model, state.tobytes()) for model, state in zip(saved["models"], saved["states"])]
 
 

@@ -130,6 +130,18 @@ class Files(unittest.TestCase):
             with self.subTest(words):
                 self.assert_refused(self.saved(save, contents), words)
 
+    def test_an_archive_with_a_changed_value_is_refused(self):
+        whole = bytearray(self.saved(numpy.savez, weight=values()).read_bytes())
+        whole[len(whole) // 2] ^= 1
+        self.path.write_bytes(whole)
+        self.assert_refused(self.path, "'weight.npy' is damaged")
+
+    def test_a_header_without_proper_sizes_is_refused(self):
+        for shape in "[-1]", "[1.5]", '"1"', "[" * 100_000 + "]" * 100_000:
+            header = ('{"w": {"shape": %s, "dtype": "F32", "data_offsets": [0, 4]}}' % shape).encode()
+            self.path.write_bytes(len(header).to_bytes(8, "little") + header + bytes(4))
+            self.assert_refused(self.path, "its header is damaged")
+
     def test_a_file_that_was_cut_off_is_refused(self):
         for sample in SAMPLES.iterdir():
             whole = sample.read_bytes()

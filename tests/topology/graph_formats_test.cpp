@@ -253,13 +253,18 @@ TEST_CASE("GraphML: defaults, directions, keys by name, nested graphs, prefixes"
         "0>1");
 }
 
+TEST_CASE("a character reference in XML stands for its character") {
+  CHECK(edges_in(".graphml",
+                 "<graphml><graph edgedefault='undirected'><node id='0'/><node id='&#49;'/>"
+                 "<edge source='&#x30;' target='1'/></graph></graphml>") == "0-1");
+}
+
 TEST_CASE("XML that a strict parser would refuse is read, as long as its tags are in order") {
   const std::string edge = "<edge source='0' target='1'/>";
   for (const std::string& text :
        {"\n\n<?xml version='1.0' encoding='UTF-16'?><graph>" + edge, "<graph label='R&D <1> &nbsp;'>a & b" + edge,
         "<?xml version='1.0' encoding='UTF-8'?><graph label='caf\xE9'>" + edge,
-        "<graph a='1' a='2'><!-- a -- b -->" + edge, "<!DOCTYPE graph SYSTEM 'absent.dtd'><graph>" + edge,
-        "<graph>" + std::string(1, '\0') + edge}) {
+        "<graph a='1' a='2'><!-- a -- b -->" + edge, "<!DOCTYPE graph SYSTEM 'absent.dtd'><graph>" + edge}) {
     INFO(text);
     CHECK(edges_in(".xgmml", text + "</graph>") == "0-1");
   }
@@ -367,6 +372,9 @@ TEST_CASE("files of any system: byte order marks, line ends, UTF-16, endings in 
   CHECK(edges_in(".GRAPHML", graphml) == "0>1");
   CHECK(edges_in(".xml", graphml) == "0>1");
   CHECK(edges_in(".DOT", utf16("graph { \"1\\\r\n\" -- 0 }", true)) == "0-1");
+  for (const char* ending : {".txt", ".dot", ".graphml"}) {
+    CHECK(refusal(ending, utf16(lines, true).substr(2)).find("UTF-16 without a byte order mark") != std::string::npos);
+  }
   for (const char* nothing : {"", "\xEF\xBB\xBF", " \r\n\t\n"})
     CHECK(refusal(".dot", nothing) == ": the file is empty");
 }

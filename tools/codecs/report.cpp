@@ -52,41 +52,33 @@ std::vector<Cells> table_of(const CodecsOptions& options, const std::vector<Code
 constexpr std::size_t kWords = 3;  // columns that hold words come first
 
 void print_json(const CodecsOptions& options, const Subjects& subjects, const std::vector<CodecRow>& rows) {
-  JsonWriter out;
-  out.open_object();
-  out.text("version", GOSSAMER_VERSION);
-  out.text("input", subjects.origin);
-  out.integer("elements", subjects.count());
-  out.integer("ranks", static_cast<std::uint64_t>(options.ranks));
-  out.open_array("codecs");
+  Json out;
+  out["version"] = GOSSAMER_VERSION;
+  out["input"] = subjects.origin;
+  out["elements"] = subjects.count();
+  out["ranks"] = options.ranks;
+  out["codecs"] = Json::array();
   for (const CodecRow& row : rows) {
-    out.open_object();
-    out.text("spec", row.spec);
-    out.text("reduction", row.reduction);
-    out.flag("error_feedback", row.error_feedback);
-    out.number("payload_bytes", row.payload_bytes);
-    out.number("ratio", row.ratio);
-    out.number("ring_ratio", std::isnan(row.ring.ratio) ? 0 : row.ring.ratio);
-    out.number("error", row.error);
-    out.number("encode_gb_per_second", row.encode_rate);
-    out.number("decode_gb_per_second", row.decode_rate);
-    out.number("gpu_encode_gb_per_second", row.gpu_encode_rate);
-    out.number("gpu_decode_gb_per_second", row.gpu_decode_rate);
-    out.number("ring_error", row.ring.error);
-    out.number("lasting_error", row.ring.lasting_error);
-    out.text("residual", row.ring.residual);
-    out.flag("front", is_on_front(row, rows));
-    out.open_array("broken");
-    for (const std::string& each : row.broken) out.text({}, each);
-    out.close();
-    out.close();
+    Json& entry = out["codecs"].emplace_back();
+    entry["spec"] = row.spec;
+    entry["reduction"] = row.reduction;
+    entry["error_feedback"] = row.error_feedback;
+    entry["payload_bytes"] = row.payload_bytes;
+    entry["ratio"] = row.ratio;
+    entry["ring_ratio"] = std::isnan(row.ring.ratio) ? 0 : row.ring.ratio;
+    entry["error"] = row.error;
+    entry["encode_gb_per_second"] = row.encode_rate;
+    entry["decode_gb_per_second"] = row.decode_rate;
+    entry["gpu_encode_gb_per_second"] = row.gpu_encode_rate;
+    entry["gpu_decode_gb_per_second"] = row.gpu_decode_rate;
+    entry["ring_error"] = row.ring.error;
+    entry["lasting_error"] = row.ring.lasting_error;
+    entry["residual"] = row.ring.residual;
+    entry["front"] = is_on_front(row, rows);
+    entry["broken"] = row.broken;
   }
-  out.close();
-  out.open_array("notes");
-  for (const std::string& note : subjects.notes) out.text({}, note);
-  out.close();
-  out.close();
-  std::printf("%s\n", out.str().c_str());
+  out["notes"] = subjects.notes;
+  std::puts(json_text(out).c_str());
 }
 
 }  // namespace

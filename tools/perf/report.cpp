@@ -71,32 +71,28 @@ void print_comment(const std::string& text) {
   }
 }
 
-void write_case(JsonWriter& out, const CaseResult& result, PerfOp op, int ranks) {
-  out.open_object();
-  out.integer("bytes", result.bytes);
-  out.number("min_seconds", quantile(result.seconds, 0));
-  out.number("median_seconds", quantile(result.seconds, 0.5));
-  out.number("p99_seconds", quantile(result.seconds, 0.99));
-  out.number("algbw_gb_per_second", algorithm_bandwidth(result));
-  out.number("busbw_gb_per_second", bus_bandwidth(result, op, ranks));
-  out.number("wire_bytes", result.wire_bytes);
-  out.number("ratio", result.ratio);
-  out.number("error", result.error);
-  out.number("encode_seconds", result.encode_seconds);
-  out.number("reduce_seconds", result.reduce_seconds);
-  out.number("decode_seconds", result.decode_seconds);
-  out.number("wait_seconds", result.wait_seconds);
-  out.number("device_seconds", result.device_seconds);
-  out.numbers("seconds", result.seconds);
+void write_case(Json& out, const CaseResult& result, PerfOp op, int ranks) {
+  out["bytes"] = result.bytes;
+  out["min_seconds"] = quantile(result.seconds, 0);
+  out["median_seconds"] = quantile(result.seconds, 0.5);
+  out["p99_seconds"] = quantile(result.seconds, 0.99);
+  out["algbw_gb_per_second"] = algorithm_bandwidth(result);
+  out["busbw_gb_per_second"] = bus_bandwidth(result, op, ranks);
+  out["wire_bytes"] = result.wire_bytes;
+  out["ratio"] = result.ratio;
+  out["error"] = result.error;
+  out["encode_seconds"] = result.encode_seconds;
+  out["reduce_seconds"] = result.reduce_seconds;
+  out["decode_seconds"] = result.decode_seconds;
+  out["wait_seconds"] = result.wait_seconds;
+  out["device_seconds"] = result.device_seconds;
+  out["seconds"] = result.seconds;
   if (!result.rival_seconds.empty()) {
-    out.number("rival_median_seconds", quantile(result.rival_seconds, 0.5));
-    out.number("speedup", speedup(result));
-    out.numbers("rival_seconds", result.rival_seconds);
+    out["rival_median_seconds"] = quantile(result.rival_seconds, 0.5);
+    out["speedup"] = speedup(result);
+    out["rival_seconds"] = result.rival_seconds;
   }
-  out.open_array("broken");
-  for (const std::string& each : result.broken) out.text({}, each);
-  out.close();
-  out.close();
+  out["broken"] = result.broken;
 }
 
 }  // namespace
@@ -142,23 +138,20 @@ void print_case(const PerfOptions& options, const PerfHeader& header, const Case
 }
 
 void print_json(const PerfOptions& options, const PerfHeader& header, const std::vector<CaseResult>& results) {
-  JsonWriter out;
-  out.open_object();
-  out.text("version", goss_version());
-  out.integer("ranks", static_cast<std::uint64_t>(header.ranks));
-  out.text("config", options.communicator_config());
-  out.text("codec", options.codec);
-  out.text("dtype", dtype_name(options.dtype));
-  out.text("op", op_name(options.op));
-  out.integer("iterations", static_cast<std::uint64_t>(options.iterations));
-  out.text("description", header.description);
-  if (!header.rival.empty()) out.text("rival", header.rival);
-  out.flag("checked", options.check);
-  out.open_array("results");
-  for (const CaseResult& result : results) write_case(out, result, options.op, header.ranks);
-  out.close();
-  out.close();
-  std::printf("%s\n", out.str().c_str());
+  Json out;
+  out["version"] = goss_version();
+  out["ranks"] = header.ranks;
+  out["config"] = options.communicator_config();
+  out["codec"] = options.codec;
+  out["dtype"] = dtype_name(options.dtype);
+  out["op"] = op_name(options.op);
+  out["iterations"] = options.iterations;
+  out["description"] = header.description;
+  if (!header.rival.empty()) out["rival"] = header.rival;
+  out["checked"] = options.check;
+  out["results"] = Json::array();
+  for (const CaseResult& result : results) write_case(out["results"].emplace_back(), result, options.op, header.ranks);
+  std::puts(json_text(out).c_str());
   std::fflush(stdout);
 }
 

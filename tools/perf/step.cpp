@@ -103,26 +103,22 @@ StepTimes times_of(Session& session, const std::vector<double>& mine, std::size_
 }
 
 void print_json(const StepComparison& steps, const Case& shapes, const PerfOptions& options, int ranks) {
-  JsonWriter out;
-  out.open_object();
-  out.text("version", goss_version());
-  out.integer("ranks", static_cast<std::uint64_t>(ranks));
-  out.text("config", options.communicator_config());
-  out.number("compute_seconds", options.step_seconds);
-  out.integer("steps", static_cast<std::uint64_t>(options.iterations));
-  out.number("step_seconds", steps.by_layer.step);
-  out.number("step_seconds_as_posted", steps.as_posted.step);
-  out.open_array("gradients");
+  Json out;
+  out["version"] = goss_version();
+  out["ranks"] = ranks;
+  out["config"] = options.communicator_config();
+  out["compute_seconds"] = options.step_seconds;
+  out["steps"] = options.iterations;
+  out["step_seconds"] = steps.by_layer.step;
+  out["step_seconds_as_posted"] = steps.as_posted.step;
+  out["gradients"] = Json::array();
   for (std::size_t i = 0; i < shapes.size(); ++i) {
-    out.open_object();
-    out.text("name", layer(shapes, i).name);
-    out.number("there_seconds", steps.by_layer.arrivals[i]);
-    out.number("there_seconds_as_posted", steps.as_posted.arrivals[i]);
-    out.close();
+    Json& entry = out["gradients"].emplace_back();
+    entry["name"] = layer(shapes, i).name;
+    entry["there_seconds"] = steps.by_layer.arrivals[i];
+    entry["there_seconds_as_posted"] = steps.as_posted.arrivals[i];
   }
-  out.close();
-  out.close();
-  std::printf("%s\n", out.str().c_str());
+  std::puts(json_text(out).c_str());
 }
 
 }  // namespace

@@ -57,47 +57,47 @@ std::string job_text(const TopologyOptions& options, const GossipJob& job) {
   return fixed(job.payload_bytes, 0) + " B to each receiver, " + links;
 }
 
-void write_row(JsonWriter& out, const TopologyRow& row) {
+void write_row(Json& out, const TopologyRow& row) {
   const Diagnosis& diagnosis = row.diagnosis;
-  out.text("spec", row.topology.spec());
-  out.text("chosen", row.topology.reason());
-  out.text("dimensions", dimensions_of(row.topology));
-  out.integer("period", row.topology.period());
-  out.flag("symmetric", row.topology.symmetric());
-  out.flag("row_stochastic", row.topology.row_stochastic());
-  out.flag("column_stochastic", row.topology.column_stochastic());
-  out.number("spectral_gap", diagnosis.spectral_gap);
-  if (row.gap_of_hosts) out.number("spectral_gap_of_hosts", *row.gap_of_hosts);
-  if (diagnosis.least_eigenvalue) out.number("least_eigenvalue", *diagnosis.least_eigenvalue);
-  out.flag("exact", diagnosis.exact);
-  out.number("rounds", diagnosis.rounds);
-  out.integer("least_in_degree", diagnosis.in_degree.least);
-  out.integer("most_in_degree", diagnosis.in_degree.most);
-  out.integer("least_out_degree", diagnosis.out_degree.least);
-  out.integer("most_out_degree", diagnosis.out_degree.most);
-  out.integer("connections", diagnosis.connections);
-  out.integer("diameter", static_cast<std::uint64_t>(diagnosis.diameter));
-  out.number("bytes_per_round", diagnosis.bytes_per_round);
-  out.number("round_seconds", diagnosis.round_seconds);
-  if (row.round_seconds_of_hosts) out.number("round_seconds_of_hosts", *row.round_seconds_of_hosts);
-  out.number("seconds", diagnosis.seconds);
-  out.integer("all_reduce_steps", diagnosis.all_reduce_steps);
-  out.number("all_reduce_seconds", diagnosis.all_reduce_seconds);
-  if (row.all_reduce_seconds_of_hosts) out.number("all_reduce_seconds_of_hosts", *row.all_reduce_seconds_of_hosts);
+  out["spec"] = row.topology.spec();
+  out["chosen"] = row.topology.reason();
+  out["dimensions"] = dimensions_of(row.topology);
+  out["period"] = row.topology.period();
+  out["symmetric"] = row.topology.symmetric();
+  out["row_stochastic"] = row.topology.row_stochastic();
+  out["column_stochastic"] = row.topology.column_stochastic();
+  out["spectral_gap"] = diagnosis.spectral_gap;
+  if (row.gap_of_hosts) out["spectral_gap_of_hosts"] = *row.gap_of_hosts;
+  if (diagnosis.least_eigenvalue) out["least_eigenvalue"] = *diagnosis.least_eigenvalue;
+  out["exact"] = diagnosis.exact;
+  out["rounds"] = diagnosis.rounds;
+  out["least_in_degree"] = diagnosis.in_degree.least;
+  out["most_in_degree"] = diagnosis.in_degree.most;
+  out["least_out_degree"] = diagnosis.out_degree.least;
+  out["most_out_degree"] = diagnosis.out_degree.most;
+  out["connections"] = diagnosis.connections;
+  out["diameter"] = diagnosis.diameter;
+  out["bytes_per_round"] = diagnosis.bytes_per_round;
+  out["round_seconds"] = diagnosis.round_seconds;
+  if (row.round_seconds_of_hosts) out["round_seconds_of_hosts"] = *row.round_seconds_of_hosts;
+  out["seconds"] = diagnosis.seconds;
+  out["all_reduce_steps"] = diagnosis.all_reduce_steps;
+  out["all_reduce_seconds"] = diagnosis.all_reduce_seconds;
+  if (row.all_reduce_seconds_of_hosts) out["all_reduce_seconds_of_hosts"] = *row.all_reduce_seconds_of_hosts;
 }
 
 void print_time_of_hosts(const std::optional<double>& seconds) {
   if (seconds) print_line("  between hosts", milliseconds(*seconds) + " ms, as the call works unless node=off");
 }
 
-void write_job(JsonWriter& out, const TopologyOptions& options, const GossipJob& job) {
-  out.integer("ranks", static_cast<std::uint64_t>(options.ranks));
-  out.integer("hosts", static_cast<std::uint64_t>(options.hosts));
-  out.text("weights", options.weights);
-  out.integer("seed", options.seed);
-  out.number("payload_bytes", job.payload_bytes);
-  out.number("latency_seconds", options.latency_us * 1e-6);
-  out.number("bytes_per_second", options.bandwidth * 1e9);
+void write_job(Json& out, const TopologyOptions& options, const GossipJob& job) {
+  out["ranks"] = options.ranks;
+  out["hosts"] = options.hosts;
+  out["weights"] = options.weights;
+  out["seed"] = options.seed;
+  out["payload_bytes"] = job.payload_bytes;
+  out["latency_seconds"] = options.latency_us * 1e-6;
+  out["bytes_per_second"] = options.bandwidth * 1e9;
 }
 
 }  // namespace
@@ -105,12 +105,10 @@ void write_job(JsonWriter& out, const TopologyOptions& options, const GossipJob&
 void print_topology(const TopologyOptions& options, const GossipJob& job, const TopologyRow& row) {
   const Diagnosis& diagnosis = row.diagnosis;
   if (options.json) {
-    JsonWriter out;
-    out.open_object();
+    Json out;
     write_job(out, options, job);
     write_row(out, row);
-    out.close();
-    std::printf("%s\n", out.str().c_str());
+    std::puts(json_text(out).c_str());
     return;
   }
   std::printf("%s: %d ranks on %d %s, weights=%s, seed=%llu\n", row.topology.spec().c_str(), options.ranks,
@@ -149,18 +147,14 @@ void print_topology(const TopologyOptions& options, const GossipJob& job, const 
 
 void print_comparison(const TopologyOptions& options, const GossipJob& job, const std::vector<TopologyRow>& rows) {
   if (options.json) {
-    JsonWriter out;
-    out.open_object();
+    Json out;
     write_job(out, options, job);
-    out.open_array("topologies");
+    out["topologies"] = Json::array();
     for (const TopologyRow& row : rows) {
-      out.open_object();
-      write_row(out, row);
-      out.close();
+      Json& entry = out["topologies"].emplace_back();
+      write_row(entry, row);
     }
-    out.close();
-    out.close();
-    std::printf("%s\n", out.str().c_str());
+    std::puts(json_text(out).c_str());
     return;
   }
   std::printf("# %d ranks on %d hosts; %s\n", options.ranks, options.hosts, job_text(options, job).c_str());

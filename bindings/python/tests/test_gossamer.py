@@ -450,7 +450,7 @@ class Refusals(unittest.TestCase):
 
     def test_a_trace_takes_names_that_are_not_utf8(self) -> None:
         names = [b"Gr\xf6\xdfe", b"\xc0\x80", b"\xed\xa0\x80", b"\xf4\x90\x80\x80", b"cut\xe2\x82"]
-        expected = {name.decode(errors="surrogateescape"): name.decode("latin-1") for name in names}
+        expected = {name.decode(errors="surrogateescape"): name.decode(errors="replace") for name in names}
         expected["Größe € 😀"] = "Größe € 😀"
         with tempfile.TemporaryDirectory() as folder:
             with gossamer.Comm(f"trace={folder}/run", (0, 1, lambda blob: [blob])) as comm:

@@ -40,19 +40,23 @@ std::uint64_t whole(double value) {
   return static_cast<std::uint64_t>(std::llround(value));
 }
 
-void put_cost(JsonWriter& json, const Report& report, const Cost& cost) {
-  json.integer("steps", whole(cost.steps));
-  json.number("seconds", cost.seconds);
-  json.number("waiting_share", share_of(cost.waiting_seconds, cost.seconds));
-  json.flag("waiting_is_upper_bound", cost.unseen_waits > 0);
-  json.number("codec_share", share_of(cost.codec_seconds, cost.seconds));
-  json.integer("bytes_sent", whole(cost.bytes_sent));
-  json.integer("bytes_saved", whole(report.bytes_saved(cost)));
+Json json_of_cost(const Report& report, const Cost& cost) {
+  return {{"steps", whole(cost.steps)},
+          {"seconds", cost.seconds},
+          {"waiting_share", share_of(cost.waiting_seconds, cost.seconds)},
+          {"waiting_is_upper_bound", cost.unseen_waits > 0},
+          {"codec_share", share_of(cost.codec_seconds, cost.seconds)},
+          {"bytes_sent", whole(cost.bytes_sent)},
+          {"bytes_saved", whole(report.bytes_saved(cost))}};
 }
 
-void put_rank(JsonWriter& json, const Report::Rank& rank, const std::string& prefix = "") {
-  json.integer(prefix + "rank", static_cast<std::uint64_t>(rank.number));
-  json.text(prefix + "host", rank.host);
+Json json_of_link(const Report::Rank& from, const Report::Rank& to, const char* key, double value) {
+  return {
+      {"from_rank", from.number}, {"from_host", from.host}, {"to_rank", to.number}, {"to_host", to.host}, {key, value}};
+}
+
+Json json_of_rank(const Report::Rank& rank, const char* key, double value) {
+  return {{"rank", rank.number}, {"host", rank.host}, {key, value}};
 }
 
 }  // namespace
@@ -114,54 +118,28 @@ std::string text_of(const Report& report) {
 }
 
 std::string json_of(const Report& report) {
-  JsonWriter json;
-  json.open_object();
-  json.integer("ranks", whole(report.ranks));
-  json.integer("hosts", whole(report.hosts));
-  json.flag("of_all_ranks", report.is_of_all_ranks);
-  json.text("transport", report.transport);
-  put_cost(json, report, report.total);
-  json.open_object("recent");
-  put_cost(json, report, report.recent);
-  json.close();
+  Json json = {{"ranks", whole(report.ranks)},
+               {"hosts", whole(report.hosts)},
+               {"of_all_ranks", report.is_of_all_ranks},
+               {"transport", report.transport}};
+  json.update(json_of_cost(report, report.total));
+  json["recent"] = json_of_cost(report, report.recent);
   if (const auto& late = report.slowest_rank) {
-    json.open_object("slowest_rank");
-    put_rank(json, late->rank);
-    json.number("late_seconds", late->seconds_per_step);
-    json.close();
+    json["slowest_rank"] = json_of_rank(late->rank, "late_seconds", late->seconds_per_step);
   }
   if (const auto& link = report.slowest_link) {
-    json.open_object("slowest_link");
-    put_rank(json, link->from, "from_");
-    put_rank(json, link->to, "to_");
-    json.number("bytes_per_second", link->bytes_per_second);
-    json.close();
+    json["slowest_link"] = json_of_link(link->from, link->to, "bytes_per_second", link->bytes_per_second);
   }
   if (const auto& trip = report.farthest_link) {
-    json.open_object("farthest_link");
-    put_rank(json, trip->from, "from_");
-    put_rank(json, trip->to, "to_");
-    json.number("round_trip_seconds", trip->seconds);
-    json.close();
+    json["farthest_link"] = json_of_link(trip->from, trip->to, "round_trip_seconds", trip->seconds);
   }
-  if (const auto& large = report.largest_rank) {
-    json.open_object("largest_rank");
-    put_rank(json, large->rank);
-    json.number("times", large->times);
-    json.close();
-  }
+  if (const auto& large = report.largest_rank) json["largest_rank"] = json_of_rank(large->rank, "times", large->times);
   if (const auto& outer = report.outer) {
-    json.open_object("outer");
-    json.number("change", outer->change);
-    json.number("agreement", outer->agreement);
-    if (outer->most_gain > 0) json.numbers("gains", std::array{outer->least_gain, outer->most_gain});
-    json.close();
+    json["outer"] = {{"change", outer->change}, {"agreement", outer->agreement}};
+    if (outer->most_gain > 0) json["outer"]["gains"] = {outer->least_gain, outer->most_gain};
   }
-  json.open_array("advice");
-  for (const std::string& each : report.advice) json.text({}, each);
-  json.close();
-  json.close();
-  return json.str() + "\n";
+  json["advice"] = report.advice;
+  return json_text(json) + "\n";
 }
 
 }  // namespace gossamer

@@ -3,7 +3,6 @@
 #include <cassert>
 #include <cstring>
 
-#include "base/progress_bar.hpp"
 #include "lib/checkpoint/load.hpp"
 #include "lib/outer/fragments.hpp"
 #include "lib/team/team_builder.hpp"
@@ -77,7 +76,6 @@ void Newcomer::await_members(FunctionRef<bool(LocalNode&)> is_over) {
   std::uint64_t bytes = 0;
   const std::uint64_t before = node_->look([](LocalNode& node) { return node.newcomer().bytes_taken_in(); });
   std::uint64_t to_come = 0;
-  ProgressBar bar("gossamer: the members' state");
   wait_.begin();
   do {
     mind_obstacle(node_->look([](LocalNode& node) { return node.newcomer().obstacle(); }), kRequestSeconds);
@@ -89,9 +87,7 @@ void Newcomer::await_members(FunctionRef<bool(LocalNode&)> is_over) {
       return node.newcomer().reaches_all_members();
     });
     const std::uint64_t done = bytes - std::min(bytes, before);
-    const bool takes_state = to_come > 0 && !request_.step && Seconds(waited) < LongWait::kFirstLine;
-    takes_state&& training_.config.log >= LogLevel::warn ? bar.show(done, done + to_come) : bar.hide();
-    if (!bar.is_shown()) wait_.remind([&] { return whom_it_awaits(done, to_come); });
+    wait_.remind([&] { return whom_it_awaits(done, to_come); });
     const double most = training_.config.timeout_seconds * (all_answer ? kWhileAllAnswer : 1);
     waited += kRequestSeconds;
     if (waited > most) {

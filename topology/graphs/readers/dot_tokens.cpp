@@ -153,7 +153,7 @@ DotToken DotTokens::name() {
   while (size < rest_.size() && (begins_name(rest_[size]) || is_digit(rest_[size]))) ++size;
   DotToken token{DotToken::Kind::id, std::string(rest_.substr(0, size)), line_};
   skip(size);
-  const std::string small = in_small_letters(token.text);
+  const std::string small = in_lower_case(token.text);
   if (std::ranges::find(keywords, small) != keywords.end()) return {DotToken::Kind::keyword, small, token.line};
   return token;
 }

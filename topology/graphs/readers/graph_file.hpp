@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/error.hpp"
+#include "base/text.hpp"
 
 namespace gossamer {
 
@@ -70,13 +71,9 @@ struct GraphText {
 /// the path, the line and the mistake.
 FileGraph read_graph_file(const std::string& path);
 
-/// The contents of a file in UTF-8 or UTF-16, with line ends of any system, as GraphText has them.
-std::string normal_text(std::string bytes);
-/// The text with a to z for A to Z.
-std::string in_small_letters(std::string text);
 /// Whether a datum of this name is the weight of its edge.
 inline bool names_weight(std::string_view name) {
-  return in_small_letters(std::string(name)) == "weight";
+  return in_lower_case(std::string(name)) == "weight";
 }
 
 /// One function for each format.

@@ -154,7 +154,7 @@ class ListReader {
     columns_ = {none, none, none, none};
     std::string unknown;
     for (std::size_t i = 0; i < names.size(); ++i) {
-      const std::string name = in_small_letters(names[i]);
+      const std::string name = in_lower_case(names[i]);
       if (std::ranges::find(sources, name) != sources.end()) {
         columns_.from = i;
       } else if (std::ranges::find(targets, name) != targets.end()) {
@@ -193,7 +193,7 @@ class ListReader {
         {.from = field(columns_.from),
          .to = field(columns_.to),
          .weight = std::move(weight),
-         .one_way = std::ranges::find(directed, in_small_letters(field(columns_.type))) != directed.end(),
+         .one_way = std::ranges::find(directed, in_lower_case(field(columns_.type))) != directed.end(),
          .line = line_});
   }
 

@@ -15,7 +15,7 @@ void UnusedData::add(std::string_view owners, std::string_view name, std::string
   constexpr std::size_t kMostNamed = 8;
   constexpr std::size_t kLongestName = 60;
   const std::string shown(name.substr(0, kLongestName));
-  if (value.empty() || kIncidentalData.find("|" + in_small_letters(shown) + "|") != std::string_view::npos) return;
+  if (value.empty() || kIncidentalData.find("|" + in_lower_case(shown) + "|") != std::string_view::npos) return;
   std::string datum = sentence("'", shown, "' of ", owners);
   if (lines_.size() < kMostNamed) {
     lines_.emplace(std::move(datum), line);

@@ -2,34 +2,45 @@
 
 #include <cstddef>
 #include <initializer_list>
+#include <pugixml.hpp>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "topology/graphs/readers/graph_file.hpp"
 
 namespace gossamer {
 
-/// An element of an XML document. Names are without the prefixes of namespaces.
+/// An element of pugixml's tree, whose names are taken without the prefixes of namespaces.
 struct XmlElement {
-  std::string_view name;
-  std::vector<std::pair<std::string_view, std::string_view>> attributes;  ///< keys and values, as in the document
-  std::string text;        ///< its own, without that of the elements in it, and without blanks around it
-  std::size_t parent = 0;  ///< the index of the element around it; its own for the root
-  std::size_t line = 0;
+  pugi::xml_node node;
 
+  [[nodiscard]] std::string_view name() const;
+  [[nodiscard]] XmlElement parent() const { return {node.parent()}; }
   /// The value of an attribute, or "" if there is none.
   [[nodiscard]] std::string attribute(std::string_view key) const;
-  /// Adds the attributes to `unused`, but for those that the reader has `used`. `owners`: see UnusedData::add().
-  void add_attributes(UnusedData& unused, std::string_view owners, std::initializer_list<std::string_view> used) const;
+  /// Its own text, without that of the elements in it, and without blanks around it.
+  [[nodiscard]] std::string text() const;
 };
 
-/// All elements in the order in which they begin, the root first. They refer to the text of `file`. Throws `argument`
-/// for a text that is no XML, and for entities that the document defines.
-std::vector<XmlElement> parse_xml(const GraphText& file);
+class XmlFile {
+ public:
+  /// Throws `argument` for a text that is no XML, and for entities that the document defines.
+  explicit XmlFile(const GraphText& file);
 
-/// The name of the root element.
-std::string xml_root(const GraphText& file);
+  /// All elements in the order in which they begin, the root first.
+  [[nodiscard]] const std::vector<XmlElement>& elements() const { return elements_; }
+  [[nodiscard]] std::size_t line(XmlElement element) const { return line_at(element.node.offset_debug()); }
+  /// Adds the attributes to `unused`, but for those that the reader has `used`. `owners`: see UnusedData::add().
+  void add_attributes(XmlElement element, UnusedData& unused, std::string_view owners,
+                      std::initializer_list<std::string_view> used) const;
+
+ private:
+  [[nodiscard]] std::size_t line_at(std::ptrdiff_t offset) const;
+
+  pugi::xml_document document_;
+  std::vector<XmlElement> elements_;
+  std::vector<std::ptrdiff_t> line_ends_;
+};
 
 }  // namespace gossamer

@@ -94,9 +94,7 @@ static void load(int step) {
   if (trainers) {
     checkpoint_read(file, &network, sizeof network);
     for (int k = 0; k < LAYERS; ++k) {
-      const goss_status status = goss_tensor_load(tensors[k], state, checkpoint_read_state(file, state, sizeof state));
-      if (status == GOSS_ERR_MISMATCH) fputs("the checkpoint is of another codec\n", stderr);
-      check(status);
+      check(goss_tensor_load(tensors[k], state, checkpoint_read_state(file, state, sizeof state)));
     }
   }
   const size_t bytes = checkpoint_read_state(file, state, sizeof state);

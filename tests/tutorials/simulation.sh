@@ -27,8 +27,8 @@ cmp whole/weights resumed/weights || fail "the resumed training has other weight
 if "$mpirun" -n 1 "$program" resumed 300 >fewer.log 2>&1; then fail "one rank has taken the checkpoint of three"; fi
 grep -q "the checkpoint is of 3 ranks" fewer.log || fail "the refusal does not name the number of ranks"
 
-if GOSSAMER_CODEC=int4 "$mpirun" -n 3 "$program" resumed 300 >codec.log 2>&1; then fail "int4 has resumed int8"; fi
-grep -q "the checkpoint is of another codec" codec.log || fail "the refusal does not name the cause"
+GOSSAMER_CODEC=int4 "$mpirun" -n 3 "$program" resumed 300 >codec.log
+grep -q "^resumed after step" codec.log || fail "int4 has not resumed the run of int8"
 
 tar -xJf "$here/checkpoint-946abea.tar.xz"
 "$mpirun" -n 3 "$program" released 250 >released.log

@@ -42,7 +42,7 @@ contents = {
     "Reference": [
         "docs/reference/specs", "include/gossamer/gossamer", "include/gossamer/gossamer_mpi", "docs/reference/python",
         "docs/reference/command", "docs/reference/methods", "docs/reference/details", "docs/reference/switching",
-        "docs/reference/upgrading", "CHANGELOG",
+        "CHANGELOG",
     ],
     "Measurements": ["docs/measurements"],
     "For contributors": ["docs/contributing"],

@@ -2,6 +2,7 @@
 // version.
 #include <doctest/doctest.h>
 
+#include <bit>
 #include <cmath>
 #include <set>
 
@@ -50,7 +51,9 @@ void expect_to_follow(const ReleasedCase& each, const std::vector<std::vector<fl
 
 template <typename Number>
 Number number_at(const std::vector<std::byte>& bytes, std::size_t offset) {
-  return ByteReader(Bytes(bytes).subspan(offset)).get<Number>();
+  Number number = 0;
+  std::memcpy(&number, &bytes.at(offset), sizeof number);
+  return number;
 }
 
 /// Compares a state of GOSSTSR3 or GOSSTSR4 with what a tensor saves after it has loaded that state. The counters must

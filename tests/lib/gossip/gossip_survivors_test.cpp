@@ -8,7 +8,6 @@
 #include <random>
 
 #include "lib/checkpoint/migrate.hpp"
-#include "lib/gossip/methods/choco_terms.hpp"
 #include "lib/gossip/mixer.hpp"
 #include "lib/gossip/saved_value.hpp"
 #include "lib/gossip/survivors.hpp"
@@ -189,9 +188,15 @@ double spread(const SimulatedJob& job) {
   return worst;
 }
 
-/// Lays the memory out as the formats before GOSSTSR5 had it, and checks that the migration finds each array.
+std::vector<std::byte> bytes_of(Mixer& mixer) {
+  std::vector<std::byte> all;
+  for (const Memory& each : mixer.state()) std::ranges::copy(each.bytes, std::back_inserter(all));
+  return all;
+}
+
+/// Lays the memory out as the formats before GOSSTSR5 had it, and takes it back from their migration.
 /// `has_weights_behind`: as a build has saved it that put each weight behind its estimate.
-void check_migration(Mixer& mixer, const Neighbourhood& around, bool has_weights_behind) {
+void migrate_choco(Mixer& mixer, const Neighbourhood& around, bool has_weights_behind) {
   const std::vector<Memory> memory = mixer.state();
   std::vector<std::byte> bytes;
   int terms = 0;
@@ -206,7 +211,7 @@ void check_migration(Mixer& mixer, const Neighbourhood& around, bool has_weights
   for (const Memory& each : memory) state.add("method." + each.name, reader.take(each.bytes.size()));
   const Traps traps;
   put_weights_first(state, around);
-  for (const Memory& each : memory) CHECK(std::ranges::equal(state.find("method." + each.name)->bytes(), each.bytes));
+  for (const Memory& each : memory) state.find("method." + each.name)->copy_to(each.bytes);
 }
 
 void check_that_both_orders_load(const SimulatedJob& saving, const Method& method) {
@@ -216,7 +221,9 @@ void check_that_both_orders_load(const SimulatedJob& saving, const Method& metho
     for (const int rank : saving.survivors()) {
       for (const bool has_weights_behind : {false, true}) {
         INFO(method, ", ", weights, ", rank ", rank, " of ", saving.survivors().size(), ", ", has_weights_behind);
-        check_migration(saving.mixer(rank), loading.at(rank, 0), has_weights_behind);
+        const std::vector<std::byte> before = bytes_of(saving.mixer(rank));
+        migrate_choco(saving.mixer(rank), loading.at(rank, 0), has_weights_behind);
+        CHECK((bytes_of(saving.mixer(rank)) == before));
       }
     }
   }
@@ -407,7 +414,7 @@ TEST_CASE("a rank without living neighbours goes on from a state of choco in eit
         job->round({1, 4});
         job->round();
       }
-      load_choco(loading.mixer(0), saving.mixer(0), has_weights_behind);
+      migrate_choco(loading.mixer(0), Topology::from_spec("ring", std::vector<Place>(5)).at(0, 0), has_weights_behind);
       CHECK((has_weights_behind || bytes_of(loading.mixer(0)) == bytes_of(saving.mixer(0))));
       for (SimulatedJob* job : {&saving, &loading}) job->round();
       CHECK((loading.models == saving.models));
@@ -417,16 +424,23 @@ TEST_CASE("a rank without living neighbours goes on from a state of choco in eit
 
 TEST_CASE("choco leaves a failed neighbour's term as it is, although rounding errors have gathered in the sum") {
   constexpr std::size_t kCount = 1000;
-  const std::vector<float> drift = normal_values(1, 1, 0, kCount);
+  std::vector<float> drift = normal_values(1, 1, 0, kCount);
+  for (float& each : drift) each *= 1e-5F;
   for (int hundredths = 0; hundredths < 200; ++hundredths) {
     INFO(hundredths);
-    std::vector<float> saved = normal_values(1, 0, 0, SavedChocoTerm::kWeightFloats + kCount);
-    SavedValue<double>(saved).set(0);
-    saved.back() = static_cast<float>(hundredths) / 100;  // the upper half of a weight, if that came last
-    std::vector<float> loaded = saved;
-    const SavedChocoTerm term{loaded, 1.0 / 3};
-    put_weights_first({&term, 1}, [&](std::size_t i) { return 1e-5 * static_cast<double>(drift[i]); });
-    CHECK((loaded == saved));
+    std::vector<float> term = normal_values(1, 0, 0, 2 + kCount);
+    SavedValue<double>(term).set(0);
+    term.back() = static_cast<float>(hundredths) / 100;  // the upper half of a weight, if that came last
+    const Bytes saved = std::as_bytes(std::span(term));
+    const std::vector<std::byte> zeros(kCount * sizeof(float));
+    SavedState state;
+    state.add("method.estimate", zeros);
+    state.add("method.weight", Bytes(zeros).first(sizeof(double)));
+    state.add("method.sum", std::as_bytes(std::span(drift)));
+    state.add("method.weight.1", saved.first(sizeof(double)));
+    state.add("method.estimate.1", saved.subspan(sizeof(double)));
+    put_weights_first(state, {{{1, 1.0 / 3}}, {}, 2.0 / 3});
+    CHECK(state.find("method.weight.1")->data == saved.data());
   }
 }
 

@@ -256,8 +256,7 @@ TEST_CASE("an all-reduce with NaN on one rank changes no residual and no codec s
       if (rank == 1) data[kCount / 2] = std::nanf("");
       fails(goss_allreduce(tensor.get(), data.data(), GOSS_MEAN), GOSS_ERR_NUMERIC, {"rank 1"}, codec);
       const Saved after = save(tensor.get());
-      expect(OpenedState(before).arrays == OpenedState(after).arrays, codec,
-             ": the step was not skipped whole");
+      expect(OpenedState(before).arrays == OpenedState(after).arrays, codec, ": the step was not skipped whole");
     }
   });
 }

@@ -42,13 +42,12 @@ pool = world.pool(patch, change, capacity=50_000, stream=True, min_rows=1000, mo
 switch = folder / "use_second"
 files = [folder / f"trainer.{trainers.rank}{suffix}" for suffix in ("", ".second")]
 checkpoint, spare = reversed(files) if switch.exists() else files
-parts = {"network": network, "optimizer": optimizer, "outer": outer}
+parts = {"network": network, "optimizer": optimizer, "outer": outer, "pool": pool}
 done = 0
 if checkpoint.exists():
     saved = torch.load(checkpoint)
     for name, part in parts.items():
         part.load_state_dict(saved[name])
-    pool.load(saved["pool"])
     done = saved["step"]
     if trainers.rank == 0:
         print(f"trainer: resumed after step {done}, with {len(pool)} rows", flush=True)
@@ -69,7 +68,7 @@ if trainers.rank == 0:
     pool.publish(weights())
 pool.finish()
 saved = {name: part.state_dict() for name, part in parts.items()}
-torch.save({**saved, "pool": pool.save(), "step": max(done, steps)}, spare)
+torch.save({**saved, "step": max(done, steps)}, spare)
 world.barrier()
 if trainers.rank == 0:
     if switch.exists():

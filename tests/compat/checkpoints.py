@@ -13,6 +13,7 @@ import warnings
 from pathlib import Path
 from typing import NamedTuple
 
+import safetensors.torch
 import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
@@ -138,6 +139,21 @@ def are_alike_on_all_ranks(tensor):
     return everybodys == everybodys[:1] * RANKS
 
 
+def loaded_arrays(case, path):
+    training = Training(case)
+    with training.together, warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        training.load(path)
+        return safetensors.torch.load(training.together.state_dict()["parameters of float32"].numpy().tobytes())
+
+
+def expect_whole_without_ignored(case, path):
+    """The oracle is a training that still exchanges IGNORED, with which its vector begins."""
+    got, whole = loaded_arrays(case, path), loaded_arrays(case._replace(ignores=False), path)
+    for name in "model", "momentum":
+        assert got[name].any() and torch.equal(got[name], whole[name][4 * case.inputs :]), name
+
+
 def check(folder):
     for case, path, resumed in checkpoints_in(folder):
         print(f"rank {dist.get_rank()} resumes from {folder.name}/{path.name}", flush=True)
@@ -146,13 +162,15 @@ def check(folder):
             got, wanted = Training(case).resume(path), torch.load(resumed)
         said = [str(each.message) for each in caught if str(each.message).startswith("gossamer")]
         assert wanted["steps"] in (None, got["steps"]), (got["steps"], wanted["steps"])
-        if case.kind == "Group" and case.ignores and are_alike_on_all_ranks(wanted["weights"][IGNORED]):
-            # That version has averaged the parameter, which is each member's own in this version's Group.
+        if case.ignores and are_alike_on_all_ranks(wanted["weights"][IGNORED]):
+            # That version has averaged the parameter, which is each rank's own in this version.
             own = [name for name, each in got["weights"].items() if not are_alike_on_all_ranks(each)]
             assert own == [IGNORED], own
             assert got["batches"][0] == wanted["batches"][0], (got["batches"], wanted["batches"])
             assert all(IGNORED in each for each in said), said
             assert said or dist.get_rank() != 0 or (path.suffix == ".dcp" and "every" not in case.config)
+            if "every" in case.config:
+                expect_whole_without_ignored(case, path)
         else:
             assert not said, said
             assert got["batches"] == wanted["batches"], (got["batches"], wanted["batches"])

@@ -4,7 +4,7 @@
 # shellcheck source=scripts/environments.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../../scripts/environments.sh"
 
-environment=$(with_torch torch==2.16.0)
+environment=$(with_torch torch==2.16.0 safetensors==0.8.0)
 # PyTorch must round alike on all processors, or a value may fall on another level of int8.
 export MKL_CBWR=COMPATIBLE ATEN_CPU_CAPABILITY=default
 exec "$environment/bin/python" -B "$root/tests/compat/checkpoints.py" "$@"

@@ -14,10 +14,10 @@ from ._core.communicator import Comm, Neighbours, ShardedTensor, Stats, Step, Te
 from ._core.errors import ArgumentError, Error, PeerError, Status, TimeoutError
 from ._core.library import library as _c_library
 from ._core.own_codecs import Chunk, register_codec
-from ._core.pickles import name_modules as _name_modules
 from ._core.pool import Pool, PoolInfo
 from ._core.report import Report
 from ._core.requests import Request
+from ._training.migrate import name_modules as _name_modules
 
 _name_modules()
 

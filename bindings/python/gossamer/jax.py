@@ -24,6 +24,7 @@ from ._checks.replicas import checksums_of
 from ._core.communicator import Comm
 from ._core.errors import refuse
 from ._core.news import tell_of_own_checkpoint
+from ._core.states import StateDict
 from ._training import jax_call as _jax_call
 from ._training.means import Means, Review, form_of
 from ._training.tensors import Tensors, codecs_by_name
@@ -131,13 +132,13 @@ class Average(Tensors):
             refuse(f"the {what} are a {structure}, the weights a {self._structure}")
         return leaves
 
-    def state_dict(self) -> dict[str, bytes]:
+    def state_dict(self) -> dict[str, Any]:
         """Returns what the codecs remember on this rank after all steps so far. Each rank saves its own state."""
         jax.effects_barrier()
         return super().state_dict()
 
-    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
-        """Restores what `state_dict` has returned, for the same tree and codecs."""
+    def load_state_dict(self, state: StateDict) -> None:
+        """Restores what `state_dict` has returned, for the same tree."""
         jax.effects_barrier()
         super().load_state_dict(state)
         self._expect_all_loaded()

@@ -24,11 +24,12 @@ import gossamer_torch
 from ._checks.replicas import expect_all_or_none_weighted, find_drift, is_check_due
 from ._core.arrays import View
 from ._core.closing import Closing
-from ._core.communicator import Comm, Stats, Tensor, as_weight
+from ._core.communicator import Stats, Tensor, as_weight
 from ._core.config import with_defaults
 from ._core.devices import current_stream
 from ._core.errors import ArgumentError, Error, Status, refuse
 from ._core.report import Report
+from ._core.states import StateDict
 from ._torch.buckets import BackwardErrors, gradients, is_in_backward, real_form
 from ._torch.ctrl_c import heeding_ctrl_c
 from ._torch.finisher import Finisher, result_of
@@ -38,13 +39,10 @@ from ._torch.launch_order import LaunchOrder, sums_by_nccl
 from ._torch.outer import Outer
 from ._torch.placement import comm_for, device_of, make_room
 from ._torch.sharded import ShardedState
+from ._torch.states import tensor_room
 from ._training.tensors import SMALL, codecs_by_name, register
 
-__all__ = [
-    "Gossip", "Group", "Outer", "ShardedState", "State", "ddp_class", "hook",
-    # These names are those of `gossamer`, but programs also import them from here.
-    "ArgumentError", "Comm", "Error", "Report", "Stats", "Status", "Tensor",
-]  # fmt: skip
+__all__ = ["Gossip", "Group", "Outer", "ShardedState", "State", "ddp_class", "hook"]
 
 
 def _stale(change: str) -> Error:
@@ -117,12 +115,12 @@ class State(Closing):
             refuse(f"set_weight() got the weight {weight}: make the State with weighted=True on all ranks")
         self._weight = as_weight(weight)
 
-    def state_dict(self) -> dict[str, bytes]:
+    def state_dict(self) -> dict[str, Any]:
         """Returns what the codecs remember on this rank, for a checkpoint. Each rank saves its own state."""
-        return {tensor.name: tensor.save() for tensor in self._tensors.values()}
+        return {tensor.name: tensor._save(tensor_room) for tensor in self._tensors.values()}
 
-    def load_state_dict(self, state: dict[str, bytes]) -> None:
-        """Restores what `state_dict` has returned, for the same module and config. On another number of ranks see
+    def load_state_dict(self, state: StateDict) -> None:
+        """Restores what `state_dict` has returned, for the same module. On another number of ranks see
         docs/python.md."""
         for tensor in self._tensors.values():
             if tensor.name not in state:

@@ -135,12 +135,6 @@ class Outer(TrainerCallback):
             for manager in self._managers_of_sigterm():
                 manager.is_checkpoint_requested = True
 
-    def on_save(self, args: Any, state: Any, control: Any, **_: Any) -> None:
-        """Completes a checkpoint that the program has written by other means than Trainer's."""
-        folder = _checkpoint_of(args, state)
-        if self._training is not None and args.should_save and folder.is_dir() and not (folder / _STATE).exists():
-            self._save_state(self._training, folder)
-
     def on_train_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:
         if self._training is not None:
             self._training.flush()
@@ -203,15 +197,12 @@ class Outer(TrainerCallback):
                 is_due = False
                 if layers:
                     _save_whole(layers, folder / _LOCAL_LAYERS)
-                self._save_state(training, folder)
+                if not args.save_only_model and (state := training.state()) is not None:
+                    _save_whole(state, folder / _STATE)
 
         # Our files follow the model, since Trainer ends by marking the checkpoint as whole and deleting older ones.
         with wrapped(self._trainer, "save_model", add_own_files):
             add_own_files(save, *arguments, **named)  # A subclass may save without save_model.
-
-    def _save_state(self, training: Training, folder: Path) -> None:
-        if not self._trainer.args.save_only_model and (state := training.state()) is not None:
-            _save_whole(state, folder / _STATE)
 
     def _load_best_model(self, load: Callable[[], None]) -> None:
         load()

@@ -14,7 +14,8 @@ import torch
 
 import gossamer
 from gossamer._checks import replicas
-from gossamer._torch import earlier_keys, limits
+from gossamer._torch import limits
+from gossamer._training import migrate
 from gossamer.torch import Gossip, Outer
 from tests.forks import CONTEXT, Job
 from tests.ranks import HANG_SECONDS
@@ -155,72 +156,32 @@ class Graph(Case):
 
 
 class OuterMomentum(Case):
-    def test_is_the_default_only_after_several_steps_and_on_a_graph_that_bears_it(self):
-        cases = {
-            "weights=lazy": "none",
-            "every=4": "nesterov:rate=1,momentum=0.75",
-            "every=4 topology=exponential": "nesterov:rate=1,momentum=0.75",
-            "every=4 topology=hypercube": "none",
-            "every=4 topology=one-peer-exponential": "none",
-            "every=4 late=1": "none",
-        }
-
-        def work(rank):
-            found = {}
-            for config in cases:
-                with Outer(point(), f"mixing=average {config} {TCP}") as outer:
-                    found[config] = outer.comm.config_value("outer")
-            return found
-
-        self.assertEqual(self.results(Job(8, work)), [cases] * 8)
-
-    def test_is_the_default_after_each_step_only_beside_an_optimiser_without_momentum(self):
+    def test_is_not_the_default_between_neighbours(self):
         def work(rank):
             found = []
-            for kind, options in ("SGD", {}), ("SGD", {"momentum": 0.9}), ("Adam", {}):
+            for config in "", "every=4", "every=4 late=1":
                 model = point()
-                optimizer = getattr(torch.optim, kind)(model.parameters(), 0.1, **options)
-                for named in optimizer, None:
-                    with Outer(model, f"mixing=average {TCP}", optimizer=named) as outer:
-                        found.append(outer.comm.config_value("outer"))
+                optimizer = torch.optim.SGD(model.parameters(), 0.1)
+                with Outer(model, f"mixing=average {config} {TCP}", optimizer=optimizer) as outer:
+                    found.append(outer.comm.config_value("outer"))
             return found
 
-        self.assertEqual(self.results(Job(2, work)), [["nesterov:rate=1,momentum=0.75"] * 2 + ["none"] * 4] * 2)
+        self.assertEqual(self.results(Job(2, work)), [["none"] * 3] * 2)
 
-    def test_of_a_checkpoint_goes_on_where_the_default_has_none(self):
+    def test_of_a_checkpoint_ends_where_the_configuration_has_none(self):
         def work(rank):
-            ends, checkpoint = [], None
+            model, saved = point(), None
             for more in "outer=nesterov:rate=1,momentum=0.75", "":
-                model, optimizer = with_batch_norm()
-                with Outer(model, f"mixing=average {more} {TCP}", optimizer=optimizer) as outer:
-                    if checkpoint is None:
-                        train(model, optimizer, outer, rank, range(3))
-                        checkpoint = copy.deepcopy(model.state_dict()), outer.state_dict()
-                    else:
-                        model.load_state_dict(checkpoint[0])
-                        outer.load_state_dict(checkpoint[1])
-                    train(model, optimizer, outer, rank, range(3, 6))
-                ends.append(whole(model))
-            return torch.equal(*ends)
+                with Outer(model, f"mixing=average {more} {TCP}") as outer:
+                    if saved:
+                        outer.load_state_dict(saved)
+                    before = flat(model).clone()
+                    model[0].data += 1
+                    outer.step()
+                    saved = outer.state_dict()
+            return flat(model) - before
 
-        self.assertEqual(self.results(Job(2, work)), [True] * 2)
-
-    def test_of_a_checkpoint_is_warned_of_on_a_graph_that_does_not_bear_it(self):
-        def work(rank):
-            model, optimizer = with_batch_norm()
-            config = f"mixing=average topology=hypercube {TCP}"
-            with Outer(model, f"{config} outer=nesterov:rate=1,momentum=0.75 log=error", optimizer=optimizer) as outer:
-                train(model, optimizer, outer, rank, range(2))
-                state = outer.state_dict()
-            with tempfile.TemporaryFile("w+") as stderr:
-                os.dup2(stderr.fileno(), 2)
-                with Outer(model, config, optimizer=optimizer) as outer:
-                    outer.load_state_dict(state)
-                    train(model, optimizer, outer, rank, range(2, 4))
-                stderr.seek(0)
-                return stderr.read()
-
-        self.assertIn("the loaded state goes on with outer=nesterov", self.results(Job(8, work))[0])
+        self.expect_close(self.common(Job(2, work)), torch.tensor(1.0))
 
 
 class UnlikeData(GraphCase):
@@ -504,9 +465,9 @@ class Defaults(Case):
             self.assertLess(sent, 4 * (200 + 200 + 300) + 300)  # two factors, the biases, and notes
 
     def test_a_distributed_checkpoint_with_other_vectors_gives_the_state_its_keys(self):
-        saved = ["gossip.about the outer steps", "gossip.parameters of bfloat16", "model.weight"]
+        saved = ["about the outer steps", "parameters of bfloat16", "weight"]
         state = {"about the outer steps": b"", "parameters 0 of bfloat16 in float32": b""}
-        self.assertFalse(earlier_keys._fit_outer_steps(state, "gossip.", saved))
+        migrate.fit_keys(state, list(state), saved, bytes)
         self.assertEqual(set(state), {"about the outer steps", "parameters of bfloat16"})
 
     def test_a_state_of_a_ring_without_chords_goes_on_with_a_new_memory(self):

@@ -11,10 +11,10 @@ from pathlib import Path
 import torch
 
 import gossamer
-from gossamer._torch import large_states, limits
+from gossamer._torch import limits
 from gossamer.torch import Group, Outer
 from tests.forks import Job
-from tests.test_training import MEMBERS, Case, noise, sgd, square
+from tests.test_training import MEMBERS, Case, as_bytes, noise, sgd, square
 
 
 def resident_bytes(field):
@@ -56,17 +56,16 @@ class Memory(Case):
             self.assertAlmostEqual(saving, 12, delta=1.9, msg=way)
 
 
-class LargeStates(Case):
+class States(Case):
     def test_go_on_with_the_same_bits_from_any_kind_of_copy(self):
         def by_torch(state):
             file = io.BytesIO()
             torch.save(state, file)
             loaded = torch.load(io.BytesIO(file.getvalue()))
-            assert b"gossamer" not in file.getvalue() and any(map(torch.is_tensor, loaded.values()))
+            assert b"gossamer" not in file.getvalue() and all(map(torch.is_tensor, loaded.values()))
             return loaded
 
         def work(rank, way, copied):
-            large_states._LEAST_BYTES = 1000
             model, state = square(), None
             for stop in (4, 8) if copied else (8,):
                 with make(way, model, "every=2 codec=int4 min_compress=0") as together:
@@ -79,7 +78,7 @@ class LargeStates(Case):
 
         for way in "Outer", "Group":
             wanted = self.common(Job(2, work, way, None))
-            for copied in by_torch, copy.deepcopy, dict, lambda state: pickle.loads(pickle.dumps(state)):
+            for copied in by_torch, as_bytes, copy.deepcopy, dict, lambda state: pickle.loads(pickle.dumps(state)):
                 self.expect_close(self.common(Job(2, work, way, copied)), wanted, allowed=0)
 
 

@@ -21,7 +21,7 @@ from gossamer._trainers.training import Training
 from gossamer.torch import Group, Outer
 from tests.forks import CONTEXT, Arrival, Fork, Job
 from tests.ranks import HANG_SECONDS, run_processes
-from tests.test_training import MEMBERS, Case, noise, sgd, square
+from tests.test_training import MEMBERS, Case, arrays_in, noise, sgd, square
 
 PLAIN = "outer=none node=off"
 
@@ -416,12 +416,12 @@ class Checkpoints(Case):
         first, *others = self.results(Job(1, work))[0]
         self.assertEqual(others, [first, first])
 
-    def test_of_earlier_versions_go_on_exchanging_what_only_the_ignore_list_names(self):
-        def work(rank, local):
+    def test_of_earlier_versions_leave_local_parameters_alone(self):
+        def work(rank, local, ignored):
             model = pair()
             with Outer(model, f"every=2 {PLAIN}") as outer:
                 state = {name: each for name, each in outer.state_dict().items() if name.startswith("parameters")}
-            model._ddp_params_and_buffers_to_ignore = ["1.weight"]
+            model._ddp_params_and_buffers_to_ignore = ignored
             for _ in "the earlier state", "a state of the resumed run":
                 with Outer(model, f"every=2 {PLAIN}", local=local) as outer:
                     outer.load_state_dict(state)
@@ -432,8 +432,8 @@ class Checkpoints(Case):
                     state = outer.state_dict()
             return stacked(model)[:, 0, 0].tolist()
 
-        self.assertEqual(self.results(Job(2, work, [])), [[4, 4], [4, 4]])
-        self.assertEqual(self.results(Job(2, work, ["1"])), [[4, 0], [4, 8]])
+        for names in ([], ["1.weight"]), (["1"], []):
+            self.assertEqual(self.results(Job(2, work, *names)), [[4, 0], [4, 8]])
 
     def test_of_an_earlier_group_with_an_ignore_list_resume_midway_also_if_one_founder_has_loaded(self):
         def work(rank, config, saved_at):
@@ -458,7 +458,7 @@ class Checkpoints(Case):
 
         for more, saved_at in ("", 5), ("", 8), ("fragments=2 late=1", 5):
             results = self.results(Job(2, work, f"every=4 {PLAIN} {MEMBERS} {more}", saved_at))
-            self.assertEqual(results, [[12, 12], [12, 12]])
+            self.assertEqual(results, [[12, 12 - saved_at], [12, 12]])  # A local layer is each founder's own.
 
     def test_between_an_unfreezing_and_the_next_exchange_pickle_no_empty_bytes(self):
         """Since PyTorch 2.6, `torch.load` refuses these."""
@@ -473,7 +473,7 @@ class Checkpoints(Case):
                 earlier = {name: b"" if name.startswith("parameters") else each for name, each in state.items()}
                 for each in state, earlier:
                     outer.load_state_dict(each)
-                return all(state.values()), outer.steps
+                return all(map(len, state.values())), outer.steps
 
         self.assertEqual(Fork(work).result(), (True, 1))
 
@@ -634,26 +634,25 @@ class Stacks(Case):
         self.expect_close(stack, single, allowed=1e-3)
         self.assertEqual(sides_of(torch.empty(40, 40, 5)), [(40, 200)])
 
-    def test_a_state_goes_on_with_the_matrices_that_it_had(self):
+    def test_a_state_with_unsplit_stacks_brings_its_momentum(self):
         def work(rank, config, saved):
             weights = torch.nn.Parameter(saved[0].clone() if saved else torch.ones(4, 32, 32))
             with Outer(torch.nn.ParameterList([weights]), f"every=2 {config}") as outer:
                 if saved:
                     outer.load_state_dict(saved[1])
-                for step in range(4):
+                for step in range(0 if saved else 4):
                     weights.data += noise(2 * step + rank).view(4, 32, 32) / 8
                     outer.step()
-                outer.flush()
                 return weights.detach(), outer.state_dict()
 
         for keys in "", "fragments=2":
             weights, state = self.results(Job(2, work, f"outer=iso {keys}", None))[0]
-            earlier = weights, {name: each for name, each in state.items() if name.startswith("parameters")}
-            wanted, *ends = (
-                self.results(Job(2, work, f"{outer} {keys}", saved))[0][0]
-                for outer, saved in [("outer=iso", earlier), ("", earlier), ("", (weights, state))]
-            )
-            self.assertEqual([torch.equal(end, wanted) for end in ends], [True, True])
+            earlier = {name: each for name, each in state.items() if name.startswith("parameters")}
+            wanted = arrays_in(state["parameters of float32"])
+            for saved in earlier, state:
+                got = arrays_in(self.results(Job(2, work, keys, (weights, saved)))[0][1]["parameters of float32"])
+                for name in "model", "momentum":
+                    self.assertTrue(wanted[name].any() and torch.equal(got[name], wanted[name]), (keys, name))
 
 
 class UnequalSpeeds(Case):

@@ -1,6 +1,7 @@
 """What programs do to their models under State, Outer and Group. test_scripts.py compares whole trainings."""
 
 import copy
+import json
 import os
 import pickle
 import unittest
@@ -39,6 +40,19 @@ def take_steps(model, outer, rank, count):
     for _ in range(count):
         model.weight.data += 1 + rank
         outer.step()
+
+
+def as_bytes(state):
+    return {name: bytes(each.tolist()) for name, each in state.items()}
+
+
+def arrays_in(state):
+    """The arrays of float32 in a safetensors file."""
+    whole = state.numpy().tobytes()
+    begin = 8 + int.from_bytes(whole[:8], "little")
+    header = json.loads(whole[8:begin])
+    places = {name: slice(*each["data_offsets"]) for name, each in header.items() if each.get("dtype") == "F32"}
+    return {name: torch.tensor(numpy.frombuffer(whole[begin:][place], "f4")) for name, place in places.items()}
 
 
 class Case(unittest.TestCase):
@@ -164,10 +178,10 @@ class LoadedWeights(Case):
         def work(rank):
             model = square()
             with Outer(model, "every=4") as outer:
-                pickled, before = pickle.dumps(model), outer.state_dict()
+                pickled, before = pickle.dumps(model), as_bytes(outer.state_dict())
                 for other in copy.deepcopy(model), pickle.loads(pickled):
                     other.load_state_dict({"weight": noise(1)})
-                return b"gossamer" in pickled, outer.state_dict() == before
+                return b"gossamer" in pickled, as_bytes(outer.state_dict()) == before
 
         self.assertEqual(self.results(Job(1, work)), [(False, True)])
 

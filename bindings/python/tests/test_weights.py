@@ -11,7 +11,7 @@ from torch.nn.parallel import DistributedDataParallel
 import gossamer.torch
 from gossamer.torch import Group, State
 from tests.forks import Arrival, Fork, Job
-from tests.test_training import MEMBERS, Case
+from tests.test_training import as_bytes, MEMBERS, Case
 
 #: The numbers of samples, by step and rank.
 COUNTS = [[5, 1, 2], [0, 7, 3], [4, 4, 4], [0, 0, 0], [0, 0, 9], [1, 6, 0]]
@@ -138,14 +138,14 @@ class States(WeightedCase):
             wrapped, state = wrap(model, config)
             found = []
             for weights in [2, 0], [2, 1]:
-                before = state.state_dict()
+                before = as_bytes(state.state_dict())
                 model.zero_grad()
                 state.set_weight(weights[rank])
                 (wrapped(samples(rank, 2)).mean() * (math.inf if rank else 1)).backward()
                 found.append(bool(model.layers[0].weight.grad.isfinite().all()))
             plain = State(model, config)
             plain.load_state_dict(state.state_dict())
-            return found, state.state_dict() == before, plain.state_dict() == before
+            return found, as_bytes(state.state_dict()) == before, as_bytes(plain.state_dict()) == before
 
         self.assertEqual(self.results(Job(2, work)), [([True, False], True, True)] * 2)
 

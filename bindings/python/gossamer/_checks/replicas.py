@@ -37,12 +37,12 @@ def gather_json(comm: Comm | Blobs, value: Any) -> list[Any]:
     return [json.loads(each) for each in comm.allgather(mine.encode())]
 
 
-def broadcast_state(comm: Comm, state: Mapping[str, bytes], root: int) -> dict[str, bytes]:
+def broadcast_state(comm: Comm, state: Mapping[str, memoryview], root: int) -> dict[str, memoryview]:
     """Collective. Returns the `state` of rank `root`."""
     sizes = gather_json(comm, {name: len(each) for name, each in state.items()})[root]
     is_root = comm._rank_between_steps == root
     rooms = {name: bytearray(state[name] if is_root else size) for name, size in sizes.items()}
-    return {name: bytes(comm.broadcast(room, root)) for name, room in rooms.items()}
+    return {name: memoryview(comm.broadcast(room, root)) for name, room in rooms.items()}
 
 
 def checksum(buffers: Iterable[Any]) -> int:

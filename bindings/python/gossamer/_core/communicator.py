@@ -27,6 +27,7 @@ from .pool import Pool, Streaming
 from .report import Report, report_of
 from .requests import AverageRequest, Request
 from .signals import heed_ctrl_c, interruptions, raise_interruption
+from .states import Room, memory, pointer, saved_by
 
 _SUMS = {"sum": 0, "mean": 1}  # goss_op
 _OPS = {**_SUMS, "min": 2, "max": 3}  # Minima and maxima are only for all-reduces without a tensor.
@@ -734,11 +735,10 @@ class Tensor(Closing):
         """Returns what the codec remembers, for a checkpoint. Each rank has its own state."""
         return self._save(bytes)
 
-    def load(self, state: bytes) -> None:
-        """Restores what `save` has returned for the same name, type, shape and codec."""
-        if state is None or isinstance(state, (str, int, Mapping)):
-            refuse(f"state is {kind_of(state)}: pass the bytes that save() has returned")
-        status = library.goss_tensor_load(self._handle, state if isinstance(state, bytes) else bytes(state), len(state))
+    def load(self, state: Any) -> None:
+        """Restores what `save` has returned for the same name, type and shape. Takes an array of those bytes, too."""
+        saved = memory(state)
+        status = library.goss_tensor_load(self._handle, pointer(saved), len(saved))
         if status == Status.MISMATCH:  # No other rank has a part in it, so the words of the status would mislead.
             raise Error(Status.MISMATCH, library.goss_last_error().decode(errors="replace"))
         self._comm._check(status)
@@ -772,13 +772,8 @@ class Tensor(Closing):
     def _mix_in_place(self) -> None:
         self._comm._check(library.goss_mix_in_place(self._handle))
 
-    def _save(self, room_for: Callable[[int], bytes]) -> bytes:
-        """The library writes right into the new bytes, which nobody else knows yet."""
-        size = ctypes.c_size_t()
-        self._comm._check(library.goss_tensor_save(self._handle, None, 0, ctypes.byref(size)))
-        state = room_for(size.value)
-        self._comm._check(library.goss_tensor_save(self._handle, state, size.value, ctypes.byref(size)))
-        return state if len(state) == size.value else state[: size.value]
+    def _save(self, room: Room) -> Any:
+        return saved_by(lambda *place: self._comm._check(library.goss_tensor_save(self._handle, *place)), room)
 
     def _drop_residual(self) -> None:
         zeros = bytes(4 * self._form.elements)  # These pages take no memory, since nobody writes them.

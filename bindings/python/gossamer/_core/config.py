@@ -54,12 +54,11 @@ def says_nothing_of_exchange(config: str) -> bool:
     return not any(says(config, key) for key in ("every", "codec", "mixing"))
 
 
-def with_outer_defaults(config: str, has_plain_sgd: Callable[[], bool] = lambda: False) -> str:
-    """The configuration of outer steps. outer=adaptive needs the mean of all ranks, so gossip has another default."""
+def with_outer_defaults(config: str) -> str:
+    """The configuration of outer steps. Between neighbours a momentum could drive the ranks apart."""
     if given(config, "mixing") in (None, "mean"):
         return with_defaults(config, mixing="mean", outer="adaptive")
-    is_plain = given(config, "every") in (None, "1") and not says(config, "outer") and has_plain_sgd()
-    return with_defaults(config, outer="auto:plain_sgd=on" if is_plain else "auto")
+    return with_defaults(config, outer="none")
 
 
 def with_gossip_defaults(config: str) -> str:

@@ -7,8 +7,9 @@ import ctypes
 import itertools
 import operator
 import os
+import sys
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple, NoReturn
 
 from . import library as _library
@@ -17,6 +18,7 @@ from .errors import ArgumentError, kind_of, refuse
 from .library import library
 from .requests import Request
 from .rows import Field
+from .states import Room, StateDict, memory, numpy_room, pointer, saved_by
 
 if TYPE_CHECKING:
     from .communicator import Comm
@@ -170,11 +172,7 @@ class Pool(Closing):
 
     def save(self) -> bytes:
         """Returns this rank's state. All ranks must save after the same deal, unless the pool is a stream."""
-        size = ctypes.c_size_t()
-        self._call(library.goss_pool_save, None, 0, ctypes.byref(size))
-        state = ctypes.create_string_buffer(size.value)
-        self._call(library.goss_pool_save, state, len(state), ctypes.byref(size))
-        return state.raw[: size.value]
+        return self._save(bytes)
 
     def load(self, *states: bytes) -> None:
         """Replaces the rows by saved rows. All ranks call this, and each saved state must go to exactly one rank. On
@@ -184,8 +182,28 @@ class Pool(Closing):
                 with self._open() as handle:
                     library.goss_pool_load(handle, None, 1)  # The other ranks hear of this refusal.
                 refuse(f"a state is {kind_of(state)}: pass the bytes that save() has returned, as load(*states)")
-        joined = b"".join(states)
-        self._call(library.goss_pool_load, joined, len(joined))
+        joined = memory(states[0] if len(states) == 1 else b"".join(states))
+        self._call(library.goss_pool_load, pointer(joined), len(joined))
+
+    def state_dict(self) -> dict[str, Any]:
+        """Like `save`, for `torch.save` and its like. The only key names this rank. The state is a tensor of uint8, or
+        an array of NumPy if the program has not imported PyTorch."""
+        room: Room = numpy_room
+        if "torch" in sys.modules:
+            from .._torch.states import tensor_room as room
+        return {f"rank {self._comm.rank}": self._save(room)}
+
+    def load_state_dict(self, state: StateDict) -> None:
+        """Like `load`, for what `state_dict` has returned. On another number of ranks, a rank passes the union of
+        several such dicts, or an empty one."""
+        if not isinstance(state, Mapping):
+            return self.load(state)
+        states = []
+        for each in state.values():
+            with contextlib.suppress(ArgumentError):  # `load` refuses it on all ranks.
+                each = memory(each)
+            states.append(each)
+        self.load(*states)
 
     def close(self) -> None:
         """Waits for the deals, or finishes the stream, and frees the rows."""
@@ -197,6 +215,9 @@ class Pool(Closing):
         self._comm._end_requests(self)
         library.goss_pool_destroy(handle)
         self._comm._open_streams.discard(self)
+
+    def _save(self, room: Room) -> Any:
+        return saved_by(lambda *place: self._call(library.goss_pool_save, *place), room)
 
     def _model_field(self) -> Field:
         if self._model is None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, Optional
 
 from .._checks.replicas import expect_same_layout, is_check_due
@@ -61,12 +61,6 @@ class GradientMember(Member):
 
     def _resumes_in_local_step(self) -> bool:
         return False  # No exchange is left over from the step in which the state was saved.
-
-    def _local_in(self, saved: Mapping[str, bytes]) -> list[str]:
-        return [name for name in self._weights.trained_alone() if name in saved]
-
-    def _without(self, saved: Mapping[str, bytes], names: Sequence[str]) -> dict[str, bytes]:
-        return {name: each for name, each in saved.items() if name not in names}
 
     def _steps_within(self, step: Step) -> Iterator[Step]:
         yield self._give(step, 0)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Optional
+from typing import Any, Optional
 
 import torch
 
@@ -12,11 +12,13 @@ from .._core.arrays import View
 from .._core.communicator import Comm
 from .._core.errors import refuse
 from .._core.requests import Request
+from .._core.states import StateDict
 from .._training.notes import Note, Notes, Tally
 from .._training.tensors import SMALL
 from .buckets import real_form
 from .placement import device_of, make_room
-from .vectors import vectors_of
+from .states import tensor_room
+from .vectors import Packing, plans_for
 
 
 class Gradients:
@@ -32,7 +34,7 @@ class Gradients:
         self._tensors = comm._register({name: (View(0, *real_form(each)), None) for name, each in large.items()})
         self._large = list(zip(self._tensors.values(), large.values()))
         small = [each for name, each in parameters.items() if name not in large]
-        self._vectors = vectors_of(comm, "parameters", small, "identity")
+        self._vectors = [plan.register(comm, "identity") for plan in plans_for("parameters", small, Packing())]
         self._has_room = False
         self._notes = Notes(comm, counts=len(parameters))
 
@@ -83,10 +85,10 @@ class Gradients:
         for tensor in self._tensors.values():
             tensor.reset()
 
-    def state_dict(self) -> dict[str, bytes]:
-        return {name: tensor.save() for name, tensor in self._tensors.items()}
+    def state_dict(self) -> dict[str, Any]:
+        return {name: tensor._save(tensor_room) for name, tensor in self._tensors.items()}
 
-    def load_state_dict(self, state: Mapping[str, bytes], *, with_residuals: bool = True) -> None:
+    def load_state_dict(self, state: StateDict, *, with_residuals: bool = True) -> None:
         if sorted(state) != sorted(self._tensors):
             saved, mine = (", ".join(names) or "no large parameter" for names in (state, self._tensors))
             refuse(f"the checkpoint has {saved}, and the module has {mine}")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, NoReturn, Optional
 
 import torch
@@ -14,12 +14,11 @@ from .._core.communicator import Stats, Step, as_weight
 from .._core.config import says, with_defaults, with_outer_defaults
 from .._core.errors import refuse
 from .._core.report import Report
+from .._core.states import StateDict
 from .._training.rules import Rule
 from .._training.watches import SolitudeWatch
-from .earlier_keys import accept_earlier_keys
 from .gradient_member import GradientMember
 from .islands import unwrapped
-from .large_states import with_bytes
 from .master_weights import MasterWeights
 from .member import Member
 from .module_weights import ModuleWeights
@@ -140,18 +139,17 @@ class Group(Closing):
         needs no such call."""
         self._member.reset()
 
-    def state_dict(self) -> dict[str, bytes]:
+    def state_dict(self) -> dict[str, Any]:
         """Returns the numbers of the next step and batch, what the codecs remember, and under `every=` the common model
         with its momentum. Call it after the optimiser's step, and save the result with the module and the optimiser.
         One member's checkpoint is enough."""
-        accept_earlier_keys()
         return self._member.state_dict()
 
-    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
+    def load_state_dict(self, state: StateDict) -> None:
         """Restores what `state_dict` has returned, before `steps`. Any number of processes may load the same
         checkpoint; only the rank that has saved it takes its residuals. Founders that have loaded an older checkpoint,
         or none, get the newest checkpoint, with its module and optimiser."""
-        self._member.load_state_dict(with_bytes(state))
+        self._member.load_state_dict(state)
 
     def stats(self) -> Stats:
         """Returns this rank's `Stats` so far."""

@@ -12,19 +12,20 @@ import socket
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Optional
 
-from .._checks.replicas import broadcast_state, find_drift, gather_json, share_tensors
+from .._checks.replicas import broadcast_state, find_drift, gather_json
 from .._core.communicator import Comm, Step
 from .._core.errors import Error, PeerError, Status, refuse
 from .._core.news import tell_of_checkpoint, warn_for_job
+from .._core.states import StateDict, copy_of, json_in, memory
+from .._training import migrate
 from .._training.notes import Note
 from .._training.outer_steps import OuterSteps
-from .._training.progress import KeptProgress, Progress
+from .._training.progress import PROGRESS, KeptProgress, Progress
 from .gradients import Gradients
 from .master_weights import MasterWeights
 from .module_weights import ModuleWeights
+from .states import tensor_room
 from .training_state import TrainingState
-
-_PROGRESS = "progress of the group"  # a key of state_dict(); the others are names of tensors
 
 
 class Phase(enum.Enum):
@@ -56,7 +57,7 @@ class Standing(enum.Enum):
 class _Checkpoint(NamedTuple):
     """What `load_state_dict` was given. A member keeps it until its first step begins."""
 
-    state: Mapping[str, bytes]
+    state: Mapping[str, memoryview]
     checksum: Optional[int]  #: of the weights that belong to its outer steps
     is_in_local_step: bool  #: whether the step in which it was saved has yet to be counted
 
@@ -114,16 +115,18 @@ class Member(abc.ABC):
                 return self._end_training()
             yield from self._steps_within(step)
 
-    def state_dict(self) -> dict[str, bytes]:
-        return {**self._exchanges.state_dict(), _PROGRESS: json.dumps(self._saved_progress()).encode()}
+    def state_dict(self) -> dict[str, Any]:
+        progress = copy_of(json.dumps(self._saved_progress()).encode(), tensor_room)
+        return {**self._exchanges.state_dict(), PROGRESS: progress}
 
-    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
+    def load_state_dict(self, state: StateDict) -> None:
         if self._phase is not Phase.BEFORE_STEPS:
             refuse("load a Group's state before steps(). To return to earlier weights, load only the module's state")
-        if _PROGRESS not in state:
+        if PROGRESS not in state:
             refuse(f"the checkpoint is not a Group's: it has {', '.join(state) or 'nothing'}")
         self._expect_same_parameters()
-        self._restore(state)
+        state = migrate.of_group(state, self.comm, self._weights)
+        self._restore({name: memory(each) for name, each in state.items()})
 
     def close(self) -> None:
         self._leave()
@@ -142,15 +145,6 @@ class Member(abc.ABC):
     @abc.abstractmethod
     def _start(self, resumes: bool) -> None:
         """Called when the founders agree on their state and progress. resumes: whether these are a checkpoint's."""
-
-    @abc.abstractmethod
-    def _local_in(self, saved: Mapping[str, bytes]) -> list[str]:
-        """The local parameters that these states of tensors include, as those of earlier versions do. A Group cannot go
-        on exchanging such parameters, since a newcomer could not know what the members' checkpoint says."""
-
-    @abc.abstractmethod
-    def _without(self, saved: Mapping[str, bytes], names: Sequence[str]) -> dict[str, bytes]:
-        """What is left of these states without the parameters of these names."""
 
     @abc.abstractmethod
     def _steps_within(self, step: Step) -> Iterator[Step]:
@@ -172,7 +166,7 @@ class Member(abc.ABC):
         is_loaded = self._was_loaded_before_start()
         saved_at = -1 if self._checkpoint is None else self._progress.steps
         own_state, checksum, _ = self._checkpoint or _Checkpoint({}, None, False)
-        has_its_weights = checksum is None or self._weights.has_checksum(checksum)
+        has_its_weights = checksum is None or checksum == self._weights.checksum()
         everybodys = gather_json(self.comm, [saved_at, has_its_weights, is_loaded])
         root = everybodys.index(max(everybodys))  # the first rank with the newest checkpoint
         newest, root_has_its_weights, _ = everybodys[root]
@@ -189,7 +183,6 @@ class Member(abc.ABC):
             state = broadcast_state(self.comm, own_state, root)
             if saved_at != newest:
                 self._restore(state)
-            self._share_once_averaged(state, root)
         if all_resume:
             self._share_midway(root)
         else:
@@ -216,13 +209,6 @@ class Member(abc.ABC):
             if error.status is not Status.PEER:  # This member has all it needs. Its first step finds out who is gone.
                 raise
 
-    def _share_once_averaged(self, state: Mapping[str, bytes], root: int) -> None:
-        """Founders without the checkpoint get the local parameters that its run has averaged."""
-        trained = self._weights.selection.trained()
-        if names := self._local_in(state):
-            with self._masters.writing():
-                share_tensors(self.comm, {name: trained[name] for name in names}, root)
-
     def _was_loaded_before_start(self) -> bool:
         return self._weights.were_loaded() or self._has_loaded
 
@@ -233,21 +219,11 @@ class Member(abc.ABC):
     def _resumes_in_local_step(self) -> bool:
         return self._checkpoint is not None and self._checkpoint.is_in_local_step
 
-    def _restore(self, state: Mapping[str, bytes]) -> None:
-        progress = json.loads(state[_PROGRESS])
+    def _restore(self, state: Mapping[str, memoryview]) -> None:
+        progress = json_in(state[PROGRESS])
         is_own, is_uncounted = progress.pop("rank") == self.rank, progress.pop("is_uncounted")
-        checksum = progress.pop("checksum", None)
-        saved = {name: each for name, each in state.items() if name != _PROGRESS}
-        if names := self._local_in(saved):
-            warn_for_job(
-                self.comm,
-                f"gossamer: the checkpoint is of a run that averaged '{names[0]}', which each member of this Group "
-                "trains alone. Any outer steps begin anew, without momentum. To go on as before, take the parameter "
-                "out of local= and of the module's _ddp_params_and_buffers_to_ignore",
-                RuntimeWarning,
-                stacklevel=4,
-            )
-            saved = self._without(saved, names)
+        checksum = progress.pop("weights", None)
+        saved = {name: each for name, each in state.items() if name != PROGRESS}
         self._exchanges.drop_state()  # the residuals of several states would add up
         self._exchanges.load_state_dict(saved, with_residuals=is_own)
         self._progress = Progress.restored(progress)

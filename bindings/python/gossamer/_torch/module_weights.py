@@ -11,7 +11,6 @@ from torch.nn.parallel import DistributedDataParallel
 
 from .._checks.replicas import (
     average_tensors,
-    bytes_of,
     checksum,
     checksum_of,
     fingerprint,
@@ -30,10 +29,9 @@ from .limits import Limits
 from .optimisers import Optimisers, living, parameters_of, steps_in_place
 from .selection import Selection, Tensors
 from .spare_buffers import SpareBuffers
+from .states import tensor_room
 from .survivors import Survivors
-from .vectors import Vector, is_stack, vectors_for_gossip, vectors_of
-
-VECTORS = "parameters"  # begins the names of the tensors of outer steps
+from .vectors import Packing, Plan, Vector, plans_for
 
 
 class _LoadHook:
@@ -75,12 +73,9 @@ class ModuleWeights(Weights):
         self.shares = 0  #: how often other weights than the exchanged parameters may have been written
         self.loaded_about: Mapping[str, Any] = {}  #: of the state that was loaded last, until `FirstStep` takes it
         self.survivors: Optional[Survivors] = None  #: `register` makes this object.
+        self.packing = Packing()  #: of the registered vectors
         self._is_fixed = is_fixed
-        self._splits_stacks: Optional[bool] = None  # by the configuration, unless a loaded state says otherwise
-        self._has_single_matrices: Optional[bool] = None  # the same, under gossip
-        self._is_wide = False  # whether gossip mixes parameters of 16 bits in float32
         self._masters: dict[int, torch.Tensor] = {}  # by the parameter's id, during an exchange
-        self._needs_other_vectors = False  # than the registered vectors
         self._spare_buffers = SpareBuffers(module)
         self._limits = Limits()
         self._gossips = False
@@ -102,34 +97,32 @@ class ModuleWeights(Weights):
 
     def register(self, comm: Comm) -> Sequence[Vector]:
         self.selection.take_stock()
-        if self._splits_stacks is None:
-            self._splits_stacks = not self._is_fixed and comm.config_value("outer").startswith("adaptive")
-        self._needs_other_vectors = False
         mixing = comm.config_value("mixing").partition(":")[0]
         self._gossips = mixing != "mean"
-        if self._has_single_matrices is None:
-            self._has_single_matrices = mixing == "powergossip"
-            self._is_wide = self._gossips and self._may_have_masters()
-        self._is_wide |= mixing == "pairwise"  # Rounding would change the mean in each exchange.
-        name, parameters = f"{VECTORS} {self.shard}".strip(), list(self.parameters.values())
-        if self._gossips:
-            masters = self._masters if self._is_wide else None
-            vectors = vectors_for_gossip(comm, name, parameters, masters, self._has_single_matrices)
-        else:
-            vectors = vectors_of(comm, name, parameters, splits_stacks=self._splits_stacks)
+        self.packing = Packing(
+            splits_stacks=not (self._is_fixed or self._gossips) and comm.config_value("outer").startswith("adaptive"),
+            # Under pairwise, rounding would change the mean in each exchange.
+            is_wide=mixing == "pairwise" or (self._gossips and self._may_have_masters()),
+            has_single_matrices=mixing == "powergossip",
+        )
+        plans = self.plans(self.parameters.values(), self.packing)
+        vectors = [plan.register(comm, masters=self._masters) for plan in plans]
         self.survivors = self.survivors or Survivors(comm)
         self.selection.watch_frozen()
         self._copies = {id(parameter): part for vector in vectors for parameter, part in vector.parts()}
         self.watch_loads()
         return vectors
 
+    def plans(self, parameters: Iterable[torch.Tensor], packing: Packing) -> list[Plan]:
+        return plans_for(f"parameters {self.shard}".strip(), parameters, packing)
+
+    def room(self, size: int) -> torch.Tensor:
+        return tensor_room(size)
+
     @contextlib.contextmanager
     def beside(self, masters: Iterable[tuple[torch.Tensor, torch.Tensor]]) -> Iterator[None]:
-        """Around an exchange. masters: pairs of a parameter and its master weights. A state of an earlier version has
-        narrow vectors, although there are masters."""
+        """Around an exchange. masters: pairs of a parameter and its master weights."""
         self._masters.update((id(parameter), master) for parameter, master in masters if self._gossips)
-        if not self._is_wide and not self._masters.keys().isdisjoint(map(id, self.parameters.values())):
-            self._is_wide = self._needs_other_vectors = True
         try:
             yield
         finally:
@@ -175,32 +168,22 @@ class ModuleWeights(Weights):
         self.selection.keep_only([*active, *(name for theirs in frozen for name in theirs)])
 
     def about(self) -> dict[str, Any]:
-        about: dict[str, Any] = {"names": list(self.selection.wanted()), "splits_stacks": self._splits_stacks}
-        if self._gossips:
-            about.update(is_wide=self._is_wide, has_single_matrices=self._has_single_matrices)
+        about: dict[str, Any] = {"names": list(self.selection.wanted()), **self.packing._asdict()}
         if not self._is_fixed:  # A Group saves a checksum with its progress.
             about["checksum"] = self.checksum()
         if not self._is_fixed and self.trained_alone():
             about["local_checksum"] = self.local_checksum()
-        return {**about, "takes_ignored": True} if self.selection.takes_ignored else about
+        return about
 
     def resume(self, about: Mapping[str, Any]) -> None:
         if not self._is_fixed:
-            # The versions that saved nothing about the weights exchanged all trained parameters. Their runs go on so.
-            self.selection.takes_ignored = about.get("takes_ignored", not about)
-            self.selection.keep_only(about.get("names", self.selection.trained()))
-            did_split, self._splits_stacks = self._splits_stacks, about.get("splits_stacks", False)
-            has_other_sides = did_split != self._splits_stacks and any(map(is_stack, self.parameters.values()))
-            was = self._is_wide, self._has_single_matrices
-            self._is_wide = about.get("is_wide", False)
-            self._has_single_matrices = about.get("has_single_matrices", False)
-            self._needs_other_vectors = has_other_sides or was != (self._is_wide, self._has_single_matrices)
+            self.selection.keep_only(about["names"])
         self.loaded_about = about
         self._frozen_steps = {}
         self._limits.forget()
 
     def have_changed(self) -> bool:
-        return self._needs_other_vectors or self.selection.change() is not None
+        return self.selection.change() is not None
 
     def were_loaded(self, *, forgets: bool = True) -> bool:
         """Not if the program has put the weights back, as after a validation with averaged weights."""
@@ -224,14 +207,6 @@ class ModuleWeights(Weights):
         """Of the parameters that this rank trains alone."""
         trained = self.selection.trained()
         return checksum_of(trained[name] for name in self.trained_alone() if has_values(trained[name]))
-
-    def saved_checksum(self) -> int:
-        """The checksum that a saved state has. It copies the weights to the host."""
-        return checksum(map(bytes_of, self.parameters.values()))
-
-    def has_checksum(self, saved: int) -> bool:
-        """Earlier versions have saved the checksum of all trained parameters, with the local ones."""
-        return saved == self.saved_checksum() or saved == checksum(map(bytes_of, self.selection.trained().values()))
 
     def trained_alone(self) -> list[str]:
         """The names of the local parameters that require gradients."""

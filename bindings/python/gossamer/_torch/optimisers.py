@@ -33,14 +33,6 @@ def hides_its_groups(optimiser: object) -> bool:
     return not hasattr(optimiser, "param_groups") and (hasattr(optimiser, "step") or hasattr(optimiser, "state"))
 
 
-def has_plain_sgd(module: torch.nn.Module, named: Iterable[torch.optim.Optimizer]) -> bool:
-    """Whether the module has optimisers, and all of them are SGD without momentum."""
-    optimisers = Optimisers(list(named))
-    optimisers.find_owners(each for each in module.parameters() if each.requires_grad)
-    groups = [(each, group) for each in optimisers for group in each.param_groups]
-    return bool(groups) and all(isinstance(each, torch.optim.SGD) and not group["momentum"] for each, group in groups)
-
-
 class Optimisers:
     """Those that the program has named, and those that a search has found since."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, NoReturn, Optional
 
 import torch
@@ -16,18 +16,17 @@ from .._core.devices import on_device
 from .._core.errors import refuse
 from .._core.news import tell_of_own_checkpoint, warn_for_job, warn_of_dropped_defaults
 from .._core.report import Report
+from .._core.states import StateDict
 from .._training.local_steps import LocalSteps
 from .._training.outer_steps import outer_steps_for
 from .._training.rules import Rule, has_period
 from .._training.watches import SolitudeWatch
-from .earlier_keys import accept_earlier_keys
 from .first_step import FirstStep
 from .islands import Island
-from .large_states import with_bytes
 from .master_weights import MasterWeights
 from .module_weights import ModuleWeights
 from .moments import save_moments_of_one_rank
-from .optimisers import OneOrSeveral, Optimisers, has_plain_sgd, hides_its_groups
+from .optimisers import OneOrSeveral, Optimisers, hides_its_groups
 from .placement import device_of
 from .selection import expect_known
 from .training_state import TrainingState
@@ -60,10 +59,8 @@ class _ReplicasSteps:
 
     def allow_same_weights(self) -> None: ...
 
-    def state_dict(self) -> dict[str, bytes]:
+    def state_dict(self) -> dict[str, Any]:
         return {}
-
-    def load_state_dict(self, state: Mapping[str, bytes]) -> None: ...
 
 
 class Outer(Closing):
@@ -85,7 +82,7 @@ class Outer(Closing):
         module: The model. DistributedDataParallel or FSDP2 may join the ranks of an island.
         config: Settings as text (docs/configuration.md). The text replaces the default, so name `every=` and `codec=`
             in it. A text without `mixing=` and `outer=` gets `mixing=mean outer=adaptive`. Under another `mixing=` it
-            gets `outer=auto`.
+            gets `outer=none`.
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
         optimizer: The module's optimiser, or a list of its optimisers. Their master weights get the results of the
             exchanges, and their moments are cleared after a NaN. Without the argument `Outer` searches the process for
@@ -121,8 +118,7 @@ class Outer(Closing):
         quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
         with self._on_device():
             self._solitude = SolitudeWatch(island.peers(group), config)
-            completed = with_outer_defaults(config, lambda: has_plain_sgd(island.module, optimisers))
-            self.comm = Comm(completed + quiet, self._solitude.group)
+            self.comm = Comm(with_outer_defaults(config) + quiet, self._solitude.group)
         if self._speaks_for_island():
             warn_of_dropped_defaults(self.comm, config)
         if self.comm.size == 1:
@@ -182,19 +178,20 @@ class Outer(Closing):
         self._weights.loaded_about = {}
         self._steps.reset()
 
-    def state_dict(self) -> dict[str, bytes]:
+    def state_dict(self) -> dict[str, Any]:
         """Returns the common model, its momentum and this rank's residuals. Save that state with the module. After a
         flush the state of one rank is enough, or under FSDP2 the states of one island."""
-        accept_earlier_keys()
         save_moments_of_one_rank()
         self._island.reshard()
         return self._steps.state_dict()
 
-    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
+    def load_state_dict(self, state: StateDict) -> None:
         """Restores what `state_dict` has returned. Load the module after this object is made, too, in any order.
-        All ranks load a state. Any number of ranks may load the same state."""
+        All ranks load a state. Any number of ranks may load the same state, also under another `codec=` or
+        `outer=`."""
         self._island.reshard()
-        self._steps.load_state_dict(with_bytes(state))
+        if isinstance(self._steps, LocalSteps):
+            self._steps.load_state_dict(state)
         self._first_step.expect()
         self._hand_round([])
         if self._speaks_for_island():

@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, Optional
 
 from .._core.communicator import Comm, Step
 from .._core.errors import Error, Status
 from .._core.news import warn_for_job
-from .._training.local_steps import ABOUT, BEGINS_ANEW
 from .._training.outer_steps import OuterSteps
 from .._training.rules import Rule
 from .master_weights import MasterWeights
 from .member import Member, Phase
-from .module_weights import VECTORS, ModuleWeights
+from .module_weights import ModuleWeights
 from .moments import drop_unfit_moments, mend_loaded_moments, save_moments_of_one_rank
 
 
@@ -41,7 +40,7 @@ class OuterMember(Member):
     def reset(self) -> None:
         self._exchanges.reset()
 
-    def state_dict(self) -> dict[str, bytes]:
+    def state_dict(self) -> dict[str, Any]:
         save_moments_of_one_rank()
         return super().state_dict()
 
@@ -68,14 +67,7 @@ class OuterMember(Member):
             self._exchanges.exchange(flushes=True)
 
     def _saved_progress(self) -> dict[str, int]:
-        return {**super()._saved_progress(), "checksum": self._weights.saved_checksum()}
-
-    def _local_in(self, saved: Mapping[str, bytes]) -> list[str]:
-        has_all_trained = ABOUT not in saved and any(name.startswith(VECTORS) for name in saved)
-        return self._weights.trained_alone() if has_all_trained else []
-
-    def _without(self, saved: Mapping[str, bytes], names: Sequence[str]) -> dict[str, bytes]:
-        return {BEGINS_ANEW: b""}  # The common model is one tensor, which cannot be taken apart.
+        return {**super()._saved_progress(), "weights": self._weights.checksum()}
 
     def _is_at_end(self) -> bool:
         owes_exchange = self._phase is Phase.IN_LOCAL_STEP or self._progress.owes_flush

@@ -28,14 +28,10 @@ def _is_within(name: str, part: str) -> bool:
     return name == part or name.startswith(f"{part}.")
 
 
-def _is_named(name: str, local: Sequence[str]) -> bool:
-    return any(_is_within(name, own) for own in local)
-
-
 def shared_among(module: torch.nn.Module, local: Sequence[str], named: Iterable[tuple[str, torch.Tensor]]) -> Tensors:
     """Leaves out what stays each rank's own. local: the names of parameters, buffers and layers."""
     ignored = {name.lstrip(".") for name in getattr(module, "_ddp_params_and_buffers_to_ignore", ())}
-    return {name: each for name, each in named if name not in ignored and not _is_named(name, local)}
+    return {name: each for name, each in named if not (name in ignored or any(_is_within(name, own) for own in local))}
 
 
 class Selection:
@@ -46,7 +42,6 @@ class Selection:
     def __init__(self, module: torch.nn.Module, local: Sequence[str]) -> None:
         self._module = module
         self._local = local
-        self.takes_ignored = False  #: whether trained parameters are selected although DDP's ignore list names them
         self._staying: Tensors = {}  # They are selected even while they are frozen.
         self._watched: dict[int, tuple[torch.Tensor, Any]] = {}  # frozen parameters with their hooks, by their ids
         self._with_gradients: set[int] = set()  # Their ids, if they have had a gradient since the last look.
@@ -78,11 +73,7 @@ class Selection:
         return self._wanted_among(dict(self._module.named_parameters()))
 
     def _wanted_among(self, present: Tensors) -> Tensors:
-        learning = ((name, each) for name, each in present.items() if each.requires_grad)
-        if self.takes_ignored:
-            trained = {name: each for name, each in learning if not _is_named(name, self._local)}
-        else:
-            trained = self.shared(learning)
+        trained = self.shared((name, each) for name, each in present.items() if each.requires_grad)
         return {name: each for name, each in present.items() if name in trained or self._staying.get(name) is each}
 
     def frozen(self) -> Tensors:
@@ -110,9 +101,9 @@ class Selection:
         return None
 
     def keep_only(self, names: Iterable[str]) -> None:
-        """Of the frozen and the local parameters, selects just these."""
+        """Of the frozen parameters, selects just these."""
         present = dict(self._module.named_parameters())
-        self._staying = {name: present[name] for name in names if name in present}
+        self._staying = self.shared((name, present[name]) for name in names if name in present)
 
     def look_for_gradients(self) -> set[str]:
         """Selects the frozen parameters that have had a gradient since the last call, and returns their names."""

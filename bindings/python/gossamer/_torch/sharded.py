@@ -17,14 +17,15 @@ from .._core.communicator import Tensor
 from .._core.config import with_defaults
 from .._core.errors import refuse
 from .._core.news import warn_for_job
-from .._core.pickles import NO_STATE, is_state
+from .._core.states import NO_STATE, copy_of, is_state
+from .._training import migrate
 from .._training.tensors import SMALL, Tensors, codecs_by_name
 from .buckets import is_in_backward
-from .earlier_keys import with_earlier_key
 from .late_sums import LateSums, factor_after_sum
 from .launch_order import sums_by_nccl
 from .placement import comm_for, make_room
 from .small import reduce_together
+from .states import marked, tensor_room
 
 _ONE_DIMENSION = (
     'shard over the ranks of a host, fully_shard(…, mesh=mesh["gpus"]), and pass the group of the hosts, '
@@ -123,8 +124,8 @@ class ShardedState(Tensors):
         """
         if self._residuals:
             refuse("load_residuals() takes effect in the next step, and only then state_dict() has these residuals")
-        saved = super().state_dict()
-        return {self._key: {shard.name: saved.get(shard.name, NO_STATE) for shard in self._large_shards()}}
+        saved, names = super().state_dict(), [shard.name for shard in self._large_shards()]
+        return {self._key: {name: saved[name] if name in saved else copy_of(NO_STATE, tensor_room) for name in names}}
 
     def load_state_dict(self, state: Mapping[str, Any]) -> None:
         """Restores what `state_dict` has returned on this rank."""
@@ -137,13 +138,9 @@ class ShardedState(Tensors):
             _entry_for(state[self._key], shard.name)
         super().load_state_dict({name: saved for name, saved in state[self._key].items() if is_state(saved)})
 
-    def residuals(self, *, wrapper_names: bool = False) -> dict[str, Any]:
+    def residuals(self) -> dict[str, Any]:
         """Returns the mean of the hosts' residuals, as DTensors that are sharded like the parameters. These load on any
-        number of ranks. All ranks call this together: it all-reduces the residuals, uncompressed.
-
-        wrapper_names: False names the residuals as the model's checkpoint names the parameters. True names them as
-        named_parameters() does, with `_checkpoint_wrapped_module` and `_orig_mod`.
-        """
+        number of ranks. All ranks call this together: it all-reduces the residuals, uncompressed."""
         from torch.distributed.tensor import DTensor
 
         if self._loaded:
@@ -157,13 +154,13 @@ class ShardedState(Tensors):
             like = shard.parameter
             own = shard.without_padding(padded).to(like.device).contiguous()
             whole = DTensor.from_local(own, like.device_mesh, like.placements, shape=like.shape, stride=like.stride())
-            name = shard.name if wrapper_names else shard.plain_name
-            found[name] = whole if name == shard.name else with_earlier_key(whole, shard.name)
+            found[shard.plain_name] = marked(whole)
         return found
 
     def load_residuals(self, residuals: Mapping[str, Any]) -> None:
         """Restores what `residuals` has returned, after torch.distributed.checkpoint has loaded it for this mesh."""
-        saved = [(shard, _entry_for(residuals, shard.plain_name, shard.name)) for shard in self._large_shards()]
+        residuals = migrate.of_residuals(residuals)
+        saved = [(shard, _entry_for(residuals, shard.plain_name)) for shard in self._large_shards()]
         for shard, residual in saved:
             padded = shard.zeros()
             place, own = shard.without_padding(padded), residual.to_local()
@@ -176,6 +173,9 @@ class ShardedState(Tensors):
                 self._residuals[shard.name] = padded
             else:  # a shard that always travels uncompressed gets no tensor, so its zeros would wait for ever
                 self._residuals.pop(shard.name, None)
+
+    def _room(self, size: int) -> torch.Tensor:
+        return tensor_room(size)
 
     def _large_shards(self) -> list[_Shard]:
         return [shard for shard in self._shards.values() if shard.is_large and shard.parameter.requires_grad]
@@ -284,11 +284,10 @@ def _add_to_gradients(shards: list[_Shard], factor: float, sums: torch.Tensor) -
             gradient.add_(shard.without_padding(part.view(shard.shape)).to(gradient.dtype))
 
 
-def _entry_for(saved: Mapping[str, Any], *names: str) -> Any:
-    for name in names:
-        if name in saved:
-            return saved[name]
-    refuse(f"the checkpoint has nothing for '{names[0]}', but for {', '.join(saved) or 'no parameter'}")
+def _entry_for(saved: Mapping[str, Any], name: str) -> Any:
+    if name in saved:
+        return saved[name]
+    refuse(f"the checkpoint has nothing for '{name}', but for {', '.join(saved) or 'no parameter'}")
 
 
 def _shards_of(module: torch.nn.Module, units: Mapping[Any, Any]) -> dict[Any, _Shard]:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Optional
+import itertools
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple, Optional
 
 import torch
 
@@ -11,11 +12,12 @@ from .._checks.replicas import is_finite, local, piece_length, real
 from .._core.communicator import Comm, Tensor
 from .._core.devices import await_device, host_memory
 from .buckets import real_form
-from .large_states import room_for_state
 from .placement import device_of
 
 _LEAST_SIDE_IN_STACK = 32  # The kernels of one-dimensional convolutions are shorter.
 _LEAST_SIDE_OF_MATRIX = 8  # as in lib/state/matrices.hpp
+
+Masters = Mapping[int, torch.Tensor]  # master weights by their parameter's id, during an exchange
 
 
 def is_stack(parameter: torch.Tensor) -> bool:
@@ -86,9 +88,6 @@ class Vector:
     def is_finite(self) -> bool:
         return is_finite(self.values)
 
-    def save(self) -> bytes:
-        return self.tensor._save(room_for_state)
-
     def parts(self) -> Iterator[tuple[torch.Tensor, torch.Tensor]]:
         """Each parameter with its part of `values`, which has the parameter's real shape."""
         return zip(self.parameters, (copy for _, copy in self._pairs(self.parameters)))
@@ -148,9 +147,9 @@ class Vector:
 
 class WideVector(Vector):
     """Parameters of 16 bits in float32, with the precision of their master weights. A round that rounded to 16 bits
-    would wipe out the small moves that masters exist for. masters: by the parameter's id, during an exchange."""
+    would wipe out the small moves that masters exist for."""
 
-    def __init__(self, tensor: Tensor, parameters: Sequence[torch.Tensor], masters: Mapping[int, torch.Tensor]) -> None:
+    def __init__(self, tensor: Tensor, parameters: Sequence[torch.Tensor], masters: Masters) -> None:
         super().__init__(tensor, parameters, "float32")
         self._masters = masters
 
@@ -177,49 +176,50 @@ class WideVector(Vector):
         self.write()
 
 
-def _by_type(parameters: Sequence[torch.Tensor]) -> list[tuple[str, list[torch.Tensor]]]:
+class Packing(NamedTuple):
+    """How parameters are packed into vectors. There is a vector for each type."""
+
+    splits_stacks: bool = False  #: see `sides_of`
+    is_wide: bool = False  #: whether parameters of 16 bits get a WideVector
+    has_single_matrices: bool = False  #: whether each matrix is a vector of its own, as mixing=powergossip needs it
+
+
+class Plan(NamedTuple):
+    """A vector that is yet to be registered."""
+
+    name: str
+    dtype: str
+    parameters: list[torch.Tensor]
+    sides: list[tuple[int, int]]
+    is_matrix: bool
+
+    def places(self) -> dict[int, range]:
+        """The elements of each parameter, by its id."""
+        ends = list(itertools.accumulate((real(each).numel() for each in self.parameters), initial=0))
+        return dict(zip(map(id, self.parameters), map(range, ends, ends[1:])))
+
+    def register(self, comm: Comm, codec: Optional[str] = None, masters: Optional[Masters] = None) -> Vector:
+        if self.is_matrix:
+            tensor = comm.tensor(self.name, shape=self.sides[0], dtype=self.dtype, codec=codec)
+        else:
+            tensor = comm._packed_tensor(self.name, self.sides, self.dtype, codec)
+        if masters is not None and self.dtype != real_form(self.parameters[0])[0]:
+            return WideVector(tensor, self.parameters, masters)
+        return Vector(tensor, self.parameters, self.dtype)
+
+
+def plans_for(name: str, parameters: Iterable[torch.Tensor], packing: Packing) -> list[Plan]:
+    def plan_of(title: str, dtype: str, alike: list[torch.Tensor], is_matrix: bool) -> Plan:
+        sides = [pair for each in alike for pair in sides_of(each, packing.splits_stacks)]
+        if packing.is_wide and dtype in ("float16", "bfloat16"):
+            return Plan(f"{title} of {dtype} in float32", "float32", alike, sides, is_matrix)
+        return Plan(f"{title} of {dtype}", dtype, alike, sides, is_matrix)
+
+    plans = []
     by_type: dict[str, list[torch.Tensor]] = {}
-    for parameter in parameters:
-        by_type.setdefault(real_form(parameter)[0], []).append(parameter)
-    return [(dtype, by_type[dtype]) for dtype in sorted(by_type)]
-
-
-def vectors_of(
-    comm: Comm, name: str, parameters: Sequence[torch.Tensor], codec: Optional[str] = None, splits_stacks: bool = False
-) -> list[Vector]:
-    """One for each type among the parameters."""
-    vectors = []
-    for dtype, alike in _by_type(parameters):
-        sides = [pair for each in alike for pair in sides_of(each, splits_stacks)]
-        vectors.append(Vector(comm._packed_tensor(f"{name} of {dtype}", sides, dtype, codec), alike, dtype))
-    return vectors
-
-
-def vectors_for_gossip(
-    comm: Comm,
-    name: str,
-    parameters: Sequence[torch.Tensor],
-    masters: Optional[Mapping[int, torch.Tensor]],
-    has_single_matrices: bool,
-) -> list[Vector]:
-    """Like `vectors_of`. With `masters`, parameters of 16 bits get a WideVector. With `has_single_matrices`, each
-    matrix is a tensor of its own, as mixing=powergossip needs it."""
-
-    def vector_of(title: str, dtype: str, alike: list[torch.Tensor], is_matrix: bool) -> Vector:
-        is_wide = masters is not None and dtype in ("float16", "bfloat16")
-        title, held = (f"{title} of {dtype} in float32", "float32") if is_wide else (f"{title} of {dtype}", dtype)
-        sides = [pair for each in alike for pair in sides_of(each, splits_stacks=False)]
-        if is_matrix:
-            tensor = comm.tensor(title, shape=sides[0], dtype=held)
-        else:
-            tensor = comm._packed_tensor(title, sides, held, None)
-        return WideVector(tensor, alike, masters) if masters is not None and is_wide else Vector(tensor, alike, dtype)
-
-    vectors: list[Vector] = []
-    packed = []
     for number, each in enumerate(parameters):
-        if has_single_matrices and min(sides_of(each, splits_stacks=False)[0]) >= _LEAST_SIDE_OF_MATRIX:
-            vectors.append(vector_of(f"{name} {number}", real_form(each)[0], [each], is_matrix=True))
+        if packing.has_single_matrices and min(sides_of(each, splits_stacks=False)[0]) >= _LEAST_SIDE_OF_MATRIX:
+            plans.append(plan_of(f"{name} {number}", real_form(each)[0], [each], is_matrix=True))
         else:
-            packed.append(each)
-    return vectors + [vector_of(name, dtype, alike, is_matrix=False) for dtype, alike in _by_type(packed)]
+            by_type.setdefault(real_form(each)[0], []).append(each)
+    return plans + [plan_of(name, dtype, by_type[dtype], is_matrix=False) for dtype in sorted(by_type)]

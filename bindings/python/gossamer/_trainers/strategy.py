@@ -117,7 +117,7 @@ class _Fit:
             self._trainer._signal_connector.received_sigterm = True
             raise self._package.utilities.exceptions.SIGTERMException
 
-    def load(self, state: Optional[Mapping[str, bytes]]) -> None:
+    def load(self, state: Optional[Mapping[str, Any]]) -> None:
         self._counter.forget()
         if state is not None:
             self.training.load(state)
@@ -231,11 +231,6 @@ class Outer(_Base):
         if self._fit is not None:  # A hook may make a step, too.
             self._fit.training.note_training()
         return super().optimizer_step(*arguments, **named)
-
-    def on_validation_start(self) -> None:
-        """Lightning's own loop has flushed earlier. A program with a loop of its own calls this method to flush."""
-        if self._fit is not None and not self._fit.training.is_put_off:
-            self._fit.flush()
 
     def on_train_end(self) -> None:
         if self._fit is not None:

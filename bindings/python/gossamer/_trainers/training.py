@@ -6,7 +6,7 @@ import contextlib
 import functools
 import inspect
 import warnings
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any, Callable, Optional
 
 import torch
@@ -15,7 +15,9 @@ import torch.distributed as dist
 from .._checks.replicas import gather_json, real
 from .._core.communicator import Comm
 from .._core.news import warn_for_job
+from .._core.states import StateDict, copy_of
 from .._torch.outer import Outer
+from .._torch.states import tensor_room
 from .._training.notes import Note, Notes
 
 _NEEDS_FLUSH = "needs a flush"  # a key of states whose weights are not the common model
@@ -188,14 +190,14 @@ class Training:
             text = f"gossamer: rank 0 saves its own model, which lacks the other ranks' last steps. {why}"
             warnings.warn(text, RuntimeWarning, stacklevel=2)
 
-    def state(self) -> Optional[dict[str, bytes]]:
+    def state(self) -> Optional[dict[str, Any]]:
         """None where a signal handler cannot have the state: within an exchange, or while one may be under way."""
         if self._is_in_outer or (self._is_late and is_in_signal_handler()):
             return None
         state = self.outer.state_dict()
-        return {**state, _NEEDS_FLUSH: b"yes"} if self.is_put_off else state
+        return {**state, _NEEDS_FLUSH: copy_of(b"yes", tensor_room)} if self.is_put_off else state
 
-    def load(self, state: Mapping[str, bytes]) -> None:
+    def load(self, state: StateDict) -> None:
         self.outer.load_state_dict({key: each for key, each in state.items() if key != _NEEDS_FLUSH})
         self._trained = None
         self._has_loaded_unflushed = _NEEDS_FLUSH in state

@@ -113,7 +113,7 @@ class GossipSteps(LocalSteps):
             vector.tensor.mix_mean(vector.values)
             vector.write()
 
-    def _load(self, states: Mapping[Tensor, bytes]) -> None:
+    def _load(self, states: Mapping[Tensor, memoryview]) -> None:
         """Gossip begins anew if all ranks load the checkpoint of one rank."""
         failure = None
         try:

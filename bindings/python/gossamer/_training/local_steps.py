@@ -9,29 +9,20 @@ from __future__ import annotations
 import abc
 import enum
 import json
-import struct
 from collections.abc import Mapping, Sequence
-from typing import Callable, Optional
+from typing import Any, Callable, Optional
 
 from .._checks.replicas import expect_same_layout, gather_json
 from .._core.communicator import Comm, Tensor
 from .._core.errors import Error, Status, refuse
-from .._core.pickles import NO_STATE, is_state
+from .._core.states import NO_STATE, StateDict, copy_of, is_state, json_in, memory
+from . import migrate
 from .notes import Note, Tally
 from .watches import NonFiniteWatch, PeriodWatch, SameStepsWatch
-from .weights import Vector, Weights
+from .weights import ABOUT, Vector, Weights
 
-ABOUT = "about the outer steps"  # a key of states; the other keys are names of tensors
-BEGINS_ANEW = "begins anew"  # States without ABOUT have this key between a change of weights and the next exchange.
-IS_COMMON = "common to all ranks"  # States without ABOUT get this key when a distributed checkpoint is loaded.
-_SAME_LAYERS = "Before loading, freeze and unfreeze the same layers as when saving, and keep the configuration"
+_SAME_LAYERS = "Before loading, freeze and unfreeze the same layers as when saving"
 _AT_MULTIPLES = "Under period= end the loop and flush only when `steps` is a multiple of every="
-
-
-def _saver_of(saved: bytes) -> int:
-    """The rank that has saved a tensor's state without ABOUT. Such states have the format GOSSTSR4, in which that rank
-    follows the header (lib/state/saved_state.hpp)."""
-    return struct.unpack_from("=104xi", saved)[0]
 
 
 class Origin(enum.Enum):
@@ -217,32 +208,34 @@ class LocalSteps(abc.ABC):
         for vector in self._vectors:
             vector.tensor.reset()
 
-    def state_dict(self) -> dict[str, bytes]:
+    def state_dict(self) -> dict[str, Any]:
         """The keys do not depend on the step, as torch.distributed.checkpoint needs it."""
-        has_changed = self._weights.have_changed()
-        state = {each.tensor.name: NO_STATE if has_changed else each.save() for each in self._vectors}
+        has_changed, room = self._weights.have_changed(), self._weights.room
+        tensors = [vector.tensor for vector in self._vectors]
+        state = {each.name: copy_of(NO_STATE, room) if has_changed else each._save(room) for each in tensors}
         # The origin stays, since the program may yet put its own weights back.
         may_begin_anew = self._origin is Origin.TRAINED and self._BEGINS_ANEW_AFTER_LOADS
         is_loaded = self._origin is Origin.LOADED or (may_begin_anew and self._weights.were_loaded(forgets=False))
         about = {"begins_anew": has_changed or is_loaded, "steps": self.steps, "rank": self._comm.rank}
-        return {**state, self._about_key(): json.dumps({**about, **self._weights.about()}).encode()}
+        return {**state, self.about_key: copy_of(json.dumps({**about, **self._weights.about()}).encode(), room)}
 
-    def load_state_dict(self, state: Mapping[str, bytes], *, with_residuals: bool = True) -> None:
-        about = json.loads(state.get(self._about_key(), "{}"))
+    def load_state_dict(self, state: StateDict, *, with_residuals: bool = True) -> None:
+        state = migrate.of_local_steps(state, self)
+        about = json_in(state[self.about_key])
         self._weights.resume(about)
         if self._weights.have_changed():
             self._register()
+        state = migrate.repacked(state, about, self)
         tensors = {vector.tensor.name: vector.tensor for vector in self._vectors}
-        saved = [name for name in state if is_state(state[name]) and name != self._about_key()]
-        begins_anew = about.get("begins_anew", BEGINS_ANEW in state)
+        saved = [name for name in state if is_state(state[name]) and name != self.about_key]
+        begins_anew = about["begins_anew"]
         if sorted(saved) != sorted(tensors) and (saved or not begins_anew):
             refuse(f"the checkpoint has {', '.join(saved) or 'nothing'}, and the model has {', '.join(tensors)}")
-        self._load({tensors[name]: state[name] for name in sorted(saved)})
-        for name in saved:
-            # Several ranks may load the same state, whose residuals must count once.
-            saver = _saver_of(state[name]) if IS_COMMON in state else about.get("rank", self._comm.rank)
-            keeps_residuals = with_residuals and saver % self._comm.size == self._comm.rank
-            if not (keeps_residuals or self.is_in_fragments):  # fragments take no other rank's residuals
+        self._load({tensors[name]: memory(state[name]) for name in sorted(saved)})
+        # Several ranks may load the same state, whose residuals must count once.
+        keeps_residuals = with_residuals and about["rank"] % self._comm.size == self._comm.rank
+        if not (keeps_residuals or self.is_in_fragments):  # fragments take no other rank's residuals
+            for name in saved:
                 tensors[name]._drop_residual()
         self.accept_weights()
         self._origin = Origin.LOADED if begins_anew else Origin.RESUMED
@@ -250,7 +243,7 @@ class LocalSteps(abc.ABC):
         self._last_exchange_step = self.steps
         self._same_steps.stop()
 
-    def _load(self, states: Mapping[Tensor, bytes]) -> None:
+    def _load(self, states: Mapping[Tensor, memoryview]) -> None:
         try:
             for tensor, state in states.items():
                 tensor.load(state)
@@ -259,7 +252,8 @@ class LocalSteps(abc.ABC):
                 raise Error(error.status, f"{error}. {_SAME_LAYERS}") from None
             raise
 
-    def _about_key(self) -> str:
+    @property
+    def about_key(self) -> str:
         return f"{ABOUT} {self._weights.shard}".strip()
 
     def _register(self) -> None:

@@ -31,7 +31,7 @@ def read_step(vector: Vector, read: Callable[[], None]) -> None:
     vector.values[:] = before + (vector.values - before) / weight
 
 
-def is_one_ranks_state(comm: Comm, states: Iterable[bytes], fits: bool) -> bool:
+def is_one_ranks_state(comm: Comm, states: Iterable[memoryview], fits: bool) -> bool:
     """Collective. Whether all ranks have got the same states, which fit some of the ranks only. A gossip method's
     memory is of use only to the rank that has saved it."""
     digest = [hashlib.sha256(each).hexdigest() for each in states]

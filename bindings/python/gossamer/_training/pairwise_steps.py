@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from .._core.communicator import Comm
 from .._core.errors import refuse
+from .._core.states import StateDict
 from .gossip_steps import GossipSteps
 from .weights import Weights
 
@@ -37,7 +36,7 @@ class PairwiseSteps(GossipSteps):
         super().drop_state()
         self._made = 0
 
-    def load_state_dict(self, state: Mapping[str, bytes], *, with_residuals: bool = True) -> None:
+    def load_state_dict(self, state: StateDict, *, with_residuals: bool = True) -> None:
         self._end_exchanges()  # They would bring former weights into the loaded weights.
         super().load_state_dict(state, with_residuals=with_residuals)
 

@@ -10,6 +10,8 @@ from typing import Any
 
 from .._core.communicator import Comm
 
+PROGRESS = "progress of the group"  # a key of a Group's state
+
 
 @dataclasses.dataclass
 class Progress:

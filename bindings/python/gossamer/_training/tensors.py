@@ -5,13 +5,14 @@ from __future__ import annotations
 import ctypes
 import fnmatch
 from collections.abc import Mapping, Sequence
-from typing import NoReturn, Optional
+from typing import Any, NoReturn, Optional
 
 from .._core.arrays import View
 from .._core.closing import Closing
 from .._core.communicator import Comm, Stats, Tensor
 from .._core.errors import ArgumentError, check, refuse
 from .._core.library import library
+from .._core.states import StateDict, copy_of, memory, numpy_room
 
 #: Parameters with fewer elements travel uncompressed: biases and norms are many, and have few bytes.
 SMALL = 4096
@@ -26,20 +27,20 @@ class Tensors(Closing):
     def __init__(self, comm: Comm) -> None:
         self.comm = comm
         self._tensors: dict[str, Tensor] = {}
-        self._loaded: dict[str, list[bytes]] = {}  # for tensors that are not registered
+        self._loaded: dict[str, list[memoryview]] = {}  # for tensors that are not registered
 
-    def state_dict(self) -> dict[str, bytes]:
+    def state_dict(self) -> dict[str, Any]:
         """Returns what the codecs remember on this rank, for a checkpoint. Each rank saves its own state."""
-        waiting = {name: states[0] for name, states in self._loaded.items()}
-        return {**waiting, **{name: tensor.save() for name, tensor in self._tensors.items()}}
+        waiting = {name: copy_of(states[0], self._room) for name, states in self._loaded.items()}
+        return {**waiting, **{name: tensor._save(self._room) for name, tensor in self._tensors.items()}}
 
-    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
-        """Restores what `state_dict` has returned, for the same model and config."""
+    def load_state_dict(self, state: StateDict) -> None:
+        """Restores what `state_dict` has returned, for the same model."""
         for name, saved in state.items():
             if name in self._tensors:
                 self._tensors[name].load(saved)
             else:
-                self._loaded.setdefault(name, []).append(saved)
+                self._loaded.setdefault(name, []).append(memory(saved))
 
     def stats(self) -> Stats:
         """Returns this rank's `Stats` so far."""
@@ -51,6 +52,9 @@ class Tensors(Closing):
 
     def __getstate__(self) -> NoReturn:
         refuse(f"a {type(self).__name__} has connections, which cannot be pickled: save its state_dict()")
+
+    def _room(self, size: int) -> Any:
+        return numpy_room(size)
 
     def _expect_all_loaded(self) -> None:
         """Refuses loaded states that no tensor has taken. To be called when all tensors are registered."""

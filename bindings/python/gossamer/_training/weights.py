@@ -7,6 +7,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
 from .._core.communicator import Comm, Tensor
+from .._core.states import numpy_room
+
+ABOUT = "about the outer steps"  # a key of states; the other keys are names of tensors
 
 
 class Vector(Protocol):
@@ -27,14 +30,15 @@ class Vector(Protocol):
 
     def is_finite(self) -> bool: ...
 
-    def save(self) -> bytes:
-        """The tensor's state, for the framework's checkpoints."""
-
 
 class Weights(abc.ABC):
     """A framework's model."""
 
     shard = ""  #: names the part of the model that this rank has, unless the rank has all of the model
+
+    def room(self, size: int) -> Any:
+        """A new array of bytes, for the framework's checkpoints."""
+        return numpy_room(size)
 
     @abc.abstractmethod
     def layout(self) -> dict[str, str]:
@@ -96,7 +100,7 @@ class Weights(abc.ABC):
         return {}
 
     def resume(self, about: Mapping[str, Any]) -> None:  # noqa: B027
-        """Before a state is loaded. `about` is empty if the state has none."""
+        """Before a state is loaded."""
 
     def expect_no_averaging(self) -> None:  # noqa: B027 (most frameworks refuse it earlier)
         """Refuses a model whose gradients the framework averages. Called only if all ranks have made the same steps."""

@@ -18,6 +18,7 @@ from .._core.news import warn_for_job
 from .._core.requests import Request
 from .._torch.buckets import real_form
 from .._torch.small import reduce_together
+from .._torch.states import tensor_room
 from .._training.tensors import SMALL, Tensors
 from ._job import TIMEOUT, ProcessSet
 from ._torch_sparse import reduce_sparse, without_entries
@@ -71,6 +72,9 @@ class Gradients(Tensors):
         if self.comm.size > 1:
             self._register(self._trained())
             _instances.add(self)
+
+    def _room(self, size: int) -> torch.Tensor:
+        return tensor_room(size)
 
     def _exchange(self) -> None:
         """Replaces the gradients by their means. A missing gradient counts as zeros, since other ranks may have one."""

@@ -17,6 +17,8 @@ from .._core.communicator import Comm
 from .._core.config import with_defaults
 from .._core.errors import refuse
 from .._core.groups import Group
+from .._core.states import StateDict
+from .._training import migrate
 from .._training.means import Means, Review, form_of
 from .._training.tensors import Tensors
 from ._loss_scale import scaled_on_demand
@@ -128,10 +130,9 @@ class State(Tensors):
         """The optimiser's communicator, for its rank and size, and for collectives of your own."""
         return self._connected().comm
 
-    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
-        """Restores what `state_dict` has returned, for the same model and configuration."""
-        # Earlier versions compared weights by a tensor, whose state holds nothing of the training.
-        super().load_state_dict({name: saved for name, saved in state.items() if not name.startswith("sample of ")})
+    def load_state_dict(self, state: StateDict) -> None:
+        """Restores what `state_dict` has returned, for the same model."""
+        super().load_state_dict(migrate.of_keras_optimizer(state))
 
     def close(self) -> None:
         """Closes the communicator, after the last step."""
@@ -209,7 +210,7 @@ class State(Tensors):
         for name, variable in zip(list(forms), variables):
             if getattr(variable, "overwrite_with_gradient", False):
                 del forms[name]
-                self._loaded.pop(name, None)  # earlier versions averaged these, too
+                migrate.drop_keras_maximum(self._loaded, name)
         names = [getattr(variable, "path", variable.name) for variable in variables]
         call = "the optimiser's step" + (f" for its list of variables number {number + 1}" if number else "")
         review = Review(roll_call, call, names, _CURE)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, Optional
 
 import keras
@@ -14,6 +14,7 @@ from .._core.communicator import Comm
 from .._core.config import with_defaults, with_outer_defaults
 from .._core.groups import Group, or_alone
 from .._core.news import tell_of_own_checkpoint, warn_of_dropped_defaults
+from .._core.states import StateDict, copy_of
 from .._training.local_steps import LocalSteps
 from .._training.outer_steps import outer_steps_for
 from .._training.rules import Rule, has_period
@@ -69,9 +70,6 @@ class _Vector:
 
     def is_finite(self) -> bool:
         return bool(numpy.isfinite(self.values).all())
-
-    def save(self) -> bytes:
-        return self.tensor.save()
 
     def _parts(self) -> Iterator[tuple[Any, Any]]:
         return zip(self._weights.trained(), numpy.split(self.values, numpy.cumsum(self._sizes)[:-1]))
@@ -154,12 +152,14 @@ class _OuterState(Tensors):
     def __init__(self, comm: Comm) -> None:
         super().__init__(comm)
         self.steps: Optional[LocalSteps] = None
-        self.waiting: list[Mapping[str, bytes]] = []
+        self.waiting: list[StateDict] = []
 
-    def state_dict(self) -> dict[str, bytes]:
-        return self.steps.state_dict() if self.steps else dict(*self.waiting[:1])
+    def state_dict(self) -> dict[str, Any]:
+        if self.steps:
+            return self.steps.state_dict()
+        return {name: copy_of(each, self._room) for state in self.waiting[:1] for name, each in state.items()}
 
-    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
+    def load_state_dict(self, state: StateDict) -> None:
         if self.steps:
             self.steps.load_state_dict(state)
             tell_of_own_checkpoint(self.comm, self.steps.steps)
@@ -236,11 +236,11 @@ class Outer(keras.callbacks.Callback):
         if self.state.steps is not None:
             self.state.steps.reset()
 
-    def state_dict(self) -> dict[str, bytes]:
+    def state_dict(self) -> dict[str, Any]:
         """Returns the common model, its momentum and this rank's residuals. Each rank saves its own state and model."""
         return self.state.state_dict()
 
-    def load_state_dict(self, state: Mapping[str, bytes]) -> None:
+    def load_state_dict(self, state: StateDict) -> None:
         """Restores what `state_dict` has returned. Each rank loads its own model, too."""
         self.state.load_state_dict(state)
 

@@ -17,7 +17,7 @@ from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import FSDPModule, MixedPrecisionPolicy, fully_shard
 
 import gossamer.torch
-from gossamer._core.pickles import is_state
+from gossamer._core.states import is_state
 from gossamer.torch import ShardedState
 
 dist.init_process_group("gloo")
@@ -178,7 +178,7 @@ class Cases:
             net(torch.ones(128, requires_grad=True)).sum().backward()
             self.assertEqual(list(state.residuals()), list(get_model_state_dict(net)))
             self.assertTrue(state.residuals()["0.weight"].to_local().any())
-            folder, saved = self.folder(), state.residuals(wrapper_names=True)
+            folder, saved = self.folder(), {raw: state.residuals()["0.weight"]}  # as earlier versions named it
             dcp.save({"residuals": saved}, checkpoint_id=folder)
             state.load_residuals({raw: saved[raw] * 0})
             loaded = state.residuals()

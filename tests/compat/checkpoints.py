@@ -38,6 +38,8 @@ class Case(NamedTuple):
 
 
 NESTEROV = "every=2 outer=nesterov codec=identity"
+# A run goes on as it did if it names the outer step that was the default of its version.
+DEFAULT_OUTER_STEPS = {"checkpoints-2b26062": "iso", "checkpoints-946abea": "adaptive:blend=off"}
 CASES = {
     "outer": Case("Outer", "every=2 codec=identity"),
     "outer-residuals": Case("Outer", "every=2 outer=nesterov codec=int8 min_compress=0"),
@@ -116,6 +118,8 @@ def loses_residuals(case, path):
 def checkpoints_in(folder):
     """Yields a case, its checkpoint, and the file that says what the training must come to."""
     for name, case in CASES.items():
+        if "every" in case.config and "outer=" not in case.config and folder.name in DEFAULT_OUTER_STEPS:
+            case = case._replace(config=f"{case.config} outer={DEFAULT_OUTER_STEPS[folder.name]}")
         for path in folder / f"{name}.torch", folder / f"{name}.dcp":
             model = path.with_suffix(".torch") if loses_residuals(case, path) else path
             yield case, path, f"{model}.resumed.{dist.get_rank()}"

@@ -83,12 +83,13 @@ class OtherConfiguration(Case):
             sent, saved = torch.zeros(64, 64), None
             for codec, gradients in ("topk:ratio=0.01", [noise(rank)]), ("int8", [torch.zeros(64, 64)] * 3):
                 model = square()
-                wrapped, state = hooked(model, f"codec={codec} min_compress=0")
+                wrapped, state = hooked(model, f"codec={codec}")
                 if saved:
                     state.load_state_dict(through_file(saved)[0])
                 for gradient in gradients:
+                    model.zero_grad()
                     (wrapped(torch.eye(64)) * gradient.T).sum().backward()
-                sent += model.weight.grad
+                    sent += model.weight.grad
                 saved = state.state_dict()
             return sent
 
@@ -100,7 +101,7 @@ class OtherConfiguration(Case):
         def work(rank, way, config):
             model, saved = square(), None
             for each, stop in (f"{NESTEROV} codec=identity", 1), (config, 2):
-                with make(way, model, f"every=1 node=off min_compress=0 {each}") as together:
+                with make(way, model, f"every=1 node=off {each}") as together:
                     if saved:
                         together.load_state_dict(saved)
                     before = model.weight.detach().clone()
@@ -152,7 +153,7 @@ class OtherVectors(Case):
             model, states = pair(), []
             for local in [], ["0.weight"]:
                 model._ddp_params_and_buffers_to_ignore = local
-                with make(way, model, f"every=1 {NESTEROV} codec=int4 min_compress=0 node=off") as together:
+                with make(way, model, f"every=1 {NESTEROV} codec=int4 node=off") as together:
                     if states:
                         together.load_state_dict(states[0])
                     for _ in () if states else steps_of(together, 2):
@@ -174,7 +175,7 @@ class OtherVectors(Case):
         def work(rank):
             model, states = square().bfloat16(), []
             for kind in torch.optim.SGD, WithMasters:
-                config = "mixing=choco:gamma=0.3 codec=int8 min_compress=0 node=off"
+                config = "mixing=choco:gamma=0.3 codec=int8 node=off"
                 with Gossip(model, kind(model.parameters(), 1), config) as gossip:
                     if states:
                         gossip.load_state_dict(states[0])

@@ -10,7 +10,6 @@ from __future__ import annotations
 import collections
 import contextlib
 import json
-import math
 import re
 import struct
 import sys
@@ -33,6 +32,7 @@ if TYPE_CHECKING:
 _BEGINS_ANEW = "begins anew"  # States without ABOUT have this key between a change of weights and the next exchange.
 _OF_LOCAL_STEPS = re.compile(rf"({ABOUT}|{_BEGINS_ANEW})$|parameters( \d+)? of ")
 _WRAPPERS = re.compile(r"\b(_checkpoint_wrapped_module|_orig_mod)\.")
+_OF_PACKED_ARRAYS = re.compile(r"codec$|^gains\.")  # Such memory begins anew in a vector of other parameters.
 _KEYS_OF_STATES = "codec", "min_compress", "mixing", "outer", "every", "fragments", "late"
 
 
@@ -86,6 +86,8 @@ def drop_keras_maximum(loaded: dict[str, Any], name: str) -> None:
 def of_group(state: StateDict, comm: Comm, weights: ModuleWeights) -> StateDict:
     """A Group averaged the gradients of its local parameters, too, and had another checksum of its weights."""
     progress = {key: each for key, each in json_in(state[PROGRESS]).items() if key != "checksum"}
+    if ABOUT in state and json_in(state[ABOUT])["names"] != list(weights.parameters):
+        progress.pop("weights", None)  # This checksum is of other parameters.
     local = [name for name in weights.trained_alone() if name in state]
     _warn_of_local(comm, local)
     shared = {name: each for name, each in state.items() if name not in local}
@@ -99,11 +101,16 @@ def of_local_steps(state: StateDict, steps: LocalSteps) -> StateDict:
     vectors = {name: each for name, each in state.items() if name != _BEGINS_ANEW}
     about: dict[str, Any] = {"begins_anew": _BEGINS_ANEW in state, "rank": steps._comm.rank}
     for saved in map(memory, vectors.values()):
-        if saved[:8] == b"GOSSTSR4" and len(saved) >= 108:
-            about["rank"] = struct.unpack_from("=104xi", saved)[0]
+        about["rank"] = _origin_of(saved).get("rank", about["rank"])
     if hasattr(steps._weights, "selection"):
         about["names"] = list(steps._weights.selection.trained())
     return {**vectors, steps.about_key: json.dumps(about).encode()}
+
+
+def _origin_of(saved: memoryview) -> dict[str, int]:
+    """Which rank of how many has saved a state of the format GOSSTSR4. Empty for other formats."""
+    has_origin = saved[:8] == b"GOSSTSR4" and len(saved) >= 112
+    return dict(zip(("rank", "ranks"), struct.unpack_from("=104x2i", saved))) if has_origin else {}
 
 
 def _warn_of_local(comm: Comm, names: Sequence[str]) -> None:
@@ -142,7 +149,12 @@ def repacked(state: StateDict, about: dict[str, Any], steps: LocalSteps) -> Stat
         steps._vectors = vectors = [plan.register(comm) for plan in old]
         tensors = [open_tensors.enter_context(each.tensor) for each in vectors]
         steps._load({each: saved[each.name] for each in tensors})
-        sources = [_Opened.of(plan, each.save()) for plan, each in zip(old, tensors)]
+        # The load has checked the states, and a save gives those of earlier formats today's format.
+        whole = [each.save() if saved[each.name][:7] == b"GOSSTSR" else saved[each.name] for each in tensors]
+    sources = list(map(_Opened.of, old, whole))
+    for source, plan in zip(sources, old) if comm is not steps._comm else ():
+        if origin := _origin_of(saved[plan.name]):
+            source.metadata.update({key: str(each) for key, each in origin.items()}, residual_ranks="0")
     if local := [name for name in names if name not in weights.parameters]:
         _warn_of_local(steps._comm, local)
         about.pop("checksum", None)
@@ -179,13 +191,18 @@ class _Opened(NamedTuple):
     places: dict[int, range]  # the elements of each parameter, by its id
 
     @classmethod
-    def of(cls, plan: Plan, state: bytes) -> _Opened:
+    def of(cls, plan: Plan, state: bytes | memoryview) -> _Opened:
         begin = 8 + int.from_bytes(state[:8], "little")
-        header, data = json.loads(state[8:begin]), memoryview(state)[begin:]
+        header, data = json_in(state[8:begin]), memoryview(state)[begin:]
         metadata = header.pop("__metadata__")
-        del header["checksum"]
+        header.pop("checksum", None)
         arrays = {name: (each["dtype"], data[slice(*each["data_offsets"])]) for name, each in header.items()}
         return cls(metadata, arrays, plan.places())
+
+    def elements_of(self, name: str) -> range:
+        """Empty unless the array has a value for each element. A codec's memory only belongs to its elements."""
+        first, count = json.loads(self.metadata.get(f"{name}.elements", "[0,0]"))
+        return range(0) if name.endswith("codec") else range(first, first + count)
 
 
 def _state_for(plan: Plan, sources: Sequence[_Opened]) -> bytes:
@@ -193,24 +210,25 @@ def _state_for(plan: Plan, sources: Sequence[_Opened]) -> bytes:
     places = plan.places()
     source_of = {key: source for source in sources for key in source.places}
     first = source_of[next(iter(places))]
-    metadata = {key: each for key, each in first.metadata.items() if not key.endswith(".elements")}
-    shape = plan.sides[0] if plan.is_matrix else [sum(map(math.prod, plan.sides))]
-    metadata.update(name=plan.name, dtype=plan.dtype, shape=json.dumps(shape, separators=(",", ":")), checksum="none")
+    count = sum(map(len, places.values()))
+    shape = json.dumps(plan.sides[0] if plan.is_matrix else [count])
+    metadata = {**first.metadata, "name": plan.name, "dtype": plan.dtype, "shape": shape, "checksum": "none"}
+    if metadata["mixed"] != "0":
+        metadata["mixed"] = str(count)
     arrays: dict[str, tuple[str, Any]] = {
         name: each
         for name, each in first.arrays.items()
-        if f"{name}.elements" not in first.metadata
-        and (first.places == places or not re.search(r"codec$|^gains\.", name))  # These follow the packed arrays.
+        if not first.elements_of(name) and (first.places == places or not _OF_PACKED_ARRAYS.search(name))
     }
     pieces = collections.defaultdict(list)
     for key, place in places.items():
         source = source_of[key]
         was = source.places[key]
         for name, (dtype, data) in source.arrays.items():
-            offset, count = json.loads(source.metadata.get(f"{name}.elements", "[0,0]"))
-            low, high = max(was.start, offset), min(was.stop, offset + count)
+            held = source.elements_of(name)
+            low, high = max(was.start, held.start), min(was.stop, held.stop)
             if low < high:
-                part = data[(low - offset) * _size_of(dtype) : (high - offset) * _size_of(dtype)]
+                part = data[(low - held.start) * _size_of(dtype) : (high - held.start) * _size_of(dtype)]
                 pieces[name, dtype].append((place.start + low - was.start, part))
     for (name, dtype), parts in pieces.items():
         size, begin, values = _size_of(dtype), parts[0][0], bytearray()
@@ -218,6 +236,8 @@ def _state_for(plan: Plan, sources: Sequence[_Opened]) -> bytes:
             values += bytes((element - begin) * size - len(values))
             values += part
         arrays[name], metadata[f"{name}.elements"] = (dtype, values), f"[{begin},{len(values) // size}]"
+    if "late.correction" not in arrays:
+        metadata["late.stage"] = "0"
     return _safetensors(metadata, arrays)
 
 

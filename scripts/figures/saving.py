@@ -1,7 +1,7 @@
 """saving.py outer|pool MEGABYTES: what a state of about that size costs in a checkpoint, beside a plain tensor.
 
 `torch.save` times that call alone. `with the copy` adds `state_dict()`, or `clone()` of the plain tensor. The memory is
-the growth of the peak during both. Each figure is the median of seven runs, which take turns.
+the growth of the peak during both. Times are the processor's. Each figure is the median of seven runs.
 """
 
 import re
@@ -26,11 +26,11 @@ def resident_bytes(field: str) -> int:
 def cost_of(make: Callable[[], Any]) -> tuple[float, float, float]:
     with tempfile.TemporaryDirectory() as folder:
         Path("/proc/self/clear_refs").write_text("5")  # resets the peak
-        before, begin = resident_bytes("VmRSS"), time.perf_counter()
+        before, begin = resident_bytes("VmRSS"), time.process_time()
         state = make()
-        made = time.perf_counter()
+        made = time.process_time()
         torch.save(state, f"{folder}/state")
-        end = time.perf_counter()
+        end = time.process_time()
         return end - made, end - begin, (resident_bytes("VmHWM") - before) / 1e6
 
 

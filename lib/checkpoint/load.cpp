@@ -84,7 +84,8 @@ StateLoader::StateLoader(Tensor& tensor, const SavedState& saved)
 void StateLoader::load() {
   LoadedStates& loaded = tensor_.loaded_states();
   const std::uint64_t calls = tensor_.plan().totals().calls;
-  const LoadedStates::Use use = loaded.use_of(saved_, calls);
+  const LoadedStates::Saver saver{saved_.rank, saved_.ranks, saved_.id, saved_.progress};
+  const LoadedStates::Use use = loaded.use_of(saver, tensor_.name(), calls);
   const bool adds = use == LoadedStates::Use::residual_too;
   if (saved_.has_gossip()) expect_fitting_gossip();
   if (!adds) {
@@ -101,7 +102,7 @@ void StateLoader::load() {
     if (owes_something() && owner != team_.rank) part_.state.residual_owner = owner;
     if (owner == team_.rank) take_residuals_of_fragments(residual_ranks(), adds);
   }
-  loaded.add(saved_, use, calls);
+  loaded.add(saver, use, calls);
 }
 
 void StateLoader::restore(const CommonModel::State* common) {

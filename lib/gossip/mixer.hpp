@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "compress/codec.hpp"
-#include "lib/state/memory.hpp"
+#include "lib/gossip/memory.hpp"
 #include "topology/topology.hpp"
 
 namespace gossamer {

@@ -3,8 +3,8 @@
 #include <span>
 #include <vector>
 
+#include "base/element_range.hpp"
 #include "lib/gossip/outer_optimiser.hpp"
-#include "lib/state/element_range.hpp"
 
 namespace gossamer {
 

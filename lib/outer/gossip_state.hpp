@@ -3,9 +3,9 @@
 #include <span>
 #include <vector>
 
+#include "lib/gossip/memory.hpp"
 #include "lib/outer/common_model.hpp"
 #include "lib/outer/late_result.hpp"
-#include "lib/state/memory.hpp"
 
 namespace gossamer {
 

@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <vector>
 
-#include "lib/state/element_range.hpp"
+#include "base/element_range.hpp"
 
 namespace gossamer {
 

@@ -5,8 +5,8 @@
 
 #include "base/bytes.hpp"
 #include "base/dtype.hpp"
+#include "base/element_range.hpp"
 #include "lib/device/host_view.hpp"
-#include "lib/state/element_range.hpp"
 
 namespace gossamer {
 

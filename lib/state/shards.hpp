@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "base/dtype.hpp"
-#include "lib/state/element_range.hpp"
+#include "base/element_range.hpp"
 
 namespace gossamer {
 

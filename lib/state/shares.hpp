@@ -4,7 +4,7 @@
 #include <string>
 
 #include "base/dtype.hpp"
-#include "lib/state/element_range.hpp"
+#include "base/element_range.hpp"
 
 /// How a tensor is cut into shares for the ranks of a host, or into fragments. The rows of a matrix stay whole.
 namespace gossamer {

@@ -5,9 +5,9 @@
 #include <optional>
 #include <string>
 
-#include "lib/checkpoint/loaded_states.hpp"
 #include "lib/config/rules.hpp"
 #include "lib/plan/plan.hpp"
+#include "lib/state/loaded_states.hpp"
 #include "lib/tensor/bucket.hpp"
 #include "lib/tensor/gossip.hpp"
 #include "lib/tensor/weighted_mean.hpp"

@@ -245,9 +245,9 @@ std::vector<std::vector<float>> run_released(ReleasedCase& each, const std::stri
   return results;
 }
 
-std::vector<std::vector<std::byte>> saved_again(const ReleasedCase& each, const std::string& more) {
+std::vector<std::vector<std::byte>> saved_again(const ReleasedCase& each) {
   std::vector<std::vector<std::byte>> states(each.states.size());
-  on_ranks_of(each, more, [&](goss_comm* comm, std::size_t rank) {
+  on_ranks_of(each, "", [&](goss_comm* comm, std::size_t rank) {
     const TensorHandle tensor = tensor_of(each, comm);
     load(tensor.get(), each.states[rank]);
     states[rank] = save(tensor.get());

@@ -41,6 +41,6 @@ std::vector<std::vector<float>> run_released(ReleasedCase& each, const std::stri
 std::vector<float> run_released_rank(ReleasedCase& each, goss_comm* comm, bool writes);
 
 /// The states that the ranks save right after they have loaded those of the case.
-std::vector<std::vector<std::byte>> saved_again(const ReleasedCase& each, const std::string& more);
+std::vector<std::vector<std::byte>> saved_again(const ReleasedCase& each);
 
 }  // namespace gossamer::test

@@ -45,8 +45,8 @@ double difference(const std::vector<float>& now, const std::vector<float>& right
   return std::sqrt(apart / (norm > 0 ? norm : 1));
 }
 
-void expect_to_follow(const ReleasedCase& each, const std::vector<std::vector<float>>& now, double tolerance = 1e-5) {
-  for (std::size_t i = 0; i < each.results.size(); ++i) CHECK(difference(now[i], each.results[i]) < tolerance);
+void expect_to_follow(const ReleasedCase& each, const std::vector<std::vector<float>>& now) {
+  for (std::size_t i = 0; i < each.results.size(); ++i) CHECK(difference(now[i], each.results[i]) < 1e-5);
 }
 
 template <typename Number>
@@ -75,9 +75,16 @@ void expect_whole(const std::vector<std::byte>& old, const OpenedState& now) {
   CHECK(lost <= 2);
 }
 
-/// What the configuration of a case meant when its states were saved, if it means something else now.
-std::string former_meaning(const fs::path& folder, const ReleasedCase& each) {
-  return folder.filename() == "7e3a196" && each.hosts > 1 ? "node=off" : "";
+/// Writes out what the configuration of a case meant when its states were saved.
+void name_former_defaults(const fs::path& folder, ReleasedCase& each) {
+  if (folder.filename() == "7e3a196" && each.hosts > 1) each.config += " node=off";
+  if (const std::size_t at = each.config.find("outer=adaptive");
+      folder.filename() == "947d338" && at != std::string::npos)
+    each.config.insert(at + std::strlen("outer=adaptive"), ":blend=off");
+  if (each.states.front().front() != std::byte{'G'}) return;
+  for (const std::string word : {"mixing=average", "topology=ring", "weights=auto", "outer=none"}) {
+    if (each.config.find(word.substr(0, word.find('=') + 1)) == std::string::npos) each.config += " " + word;
+  }
 }
 
 /// The sum of all ranks' residuals after they have loaded the states.
@@ -111,9 +118,11 @@ TEST_CASE("states of every released version arrive whole, and go on where they s
     for (ReleasedCase& each : read_released(folder)) {
       if (each.hosts > 1 && !several_hosts) continue;
       INFO(folder.filename().string() << ": " << each.text());
-      const std::string more = former_meaning(folder, each);
-      expect_to_follow(each, run_released(each, more));
-      const std::vector<std::vector<std::byte>> again = saved_again(each, more);
+      ReleasedCase as_written = each;
+      CHECK_NOTHROW(run_released(as_written));
+      name_former_defaults(folder, each);
+      expect_to_follow(each, run_released(each));
+      const std::vector<std::vector<std::byte>> again = saved_again(each);
       for (std::size_t rank = 0; rank < again.size(); ++rank) {
         if (each.states[rank][0] == std::byte{'G'}) {
           expect_whole(each.states[rank], OpenedState(again[rank]));
@@ -146,10 +155,10 @@ TEST_CASE("released states of GOSSTSR4 go on under another codec and another out
   for (ReleasedCase& each : read_released(test::source_path("tests/compat/bc76053b"))) {
     if (each.hosts > 1 || each.config.find("outer=") == std::string::npos) continue;
     INFO(each.text());
-    const OpenedState same(saved_again(each, "").front());
+    const OpenedState same(saved_again(each).front());
     each.codec = "int8";
     each.config = each.config.substr(0, each.config.find("outer=")) + "outer=bmuf";
-    const OpenedState other(saved_again(each, "").front());
+    const OpenedState other(saved_again(each).front());
     for (const char* const array : {"model", "momentum"}) CHECK(other.arrays.at(array) == same.arrays.at(array));
     CHECK_NOTHROW(run_released(each));
   }

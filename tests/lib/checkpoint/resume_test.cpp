@@ -221,10 +221,11 @@ TEST_CASE("the estimates of gossip outlast another codec, and reach the ranks of
 }
 
 TEST_CASE("models meet after a resume under another method, graph or weights") {
-  for (const std::string now : {"mixing=choco topology=complete", "mixing=choco weights=lazy", "mixing=deepsqueeze"}) {
+  for (const std::string now :
+       {"mixing=choco topology=complete", "mixing=choco topology=ring weights=lazy", "mixing=dcd"}) {
     INFO(now);
     Run run{.ranks = 5, .config = "codec=int8 node=off"};
-    run.go_on("mixing=choco", [](Trainee& own, int) { own.train(0, 3); });
+    run.go_on("mixing=choco topology=ring weights=auto", [](Trainee& own, int) { own.train(0, 3); });
     run.go_on(now, [](Trainee& own, int) {
       for (int round = 0; round < 300; ++round) ok(own.mix(), "goss_mix");
     });

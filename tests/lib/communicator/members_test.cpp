@@ -104,7 +104,7 @@ TEST_CASE("a change of the team that fails leaves the residuals where a checkpoi
   Tensor& tensor = *slot_of(tensors[0].get()).tensor;
   CarriedTensor first{tensor.plan().registered_codec(), read_state(before[0], tensor)};
   const CarriedTensor fitting = first;
-  ++first.state.arrays.front().elements.count;
+  first.state.add("residual of nothing", {}, sizeof(float), {kCount, kCount});
   Communicator& inner = *comm->communicator;
   CHECK_THROWS_AS(inner.change_team(team_of_one(inner.team().config, nullptr), std::array{fitting, first}), Error);
   CHECK(std::array{save(tensors[0].get()), save(tensors[1].get())} == before);

@@ -154,15 +154,16 @@ TEST_CASE("codec=auto: a tensor goes on with the codec by which its state was sa
       expect(same_bits(call(after.get(), 1), next), codec, ": the next call gives other values");
     }
 
-    // States of a codec that auto does not choose, and of another tensor, are refused as ever.
+    // The state of another tensor changes nothing, and that of a codec that auto never chooses leaves the choice.
     const std::vector<std::byte> topk = save(make_tensor(comm.get(), "w", dims, "topk").get());
     const std::vector<std::byte> other = save(make_tensor(comm.get(), "v", dims, "int8").get());
     const TensorHandle tensor = make_tensor(comm.get(), "w", dims, "");
     const std::vector<std::byte> fresh = save(tensor.get());
-    for (const std::vector<std::byte>& state : {topk, other}) {
-      fails(goss_tensor_load(tensor.get(), state.data(), state.size()), GOSS_ERR_MISMATCH, {"'w'"}, "another state");
-      expect(save(tensor.get()) == fresh, "a refused state has changed the tensor");
-    }
+    fails(goss_tensor_load(tensor.get(), other.data(), other.size()), GOSS_ERR_MISMATCH, {"'w'"}, "another state");
+    expect(save(tensor.get()) == fresh, "a refused state has changed the tensor");
+    const std::string chosen = codec_of(comm.get(), "w");
+    load(tensor.get(), topk);
+    expect(codec_of(comm.get(), "w") == chosen, describe(comm.get()));
   });
 }
 

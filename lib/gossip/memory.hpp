@@ -3,7 +3,7 @@
 #include <string>
 
 #include "base/bytes.hpp"
-#include "lib/state/element_range.hpp"
+#include "base/element_range.hpp"
 
 namespace gossamer {
 

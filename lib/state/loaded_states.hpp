@@ -1,9 +1,10 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 #include <vector>
 
-#include "lib/checkpoint/state.hpp"
+#include "lib/state/tensor_state.hpp"
 
 namespace gossamer {
 
@@ -20,30 +21,32 @@ class LoadedStates {
     without_residual  ///< all but the residual, which falls to another rank
   };
 
+  /// Who has saved a state, and when.
+  struct Saver {
+    int rank = 0;
+    int ranks = 0;
+    std::uint64_t id = 0;  ///< Tells the states of one step from each other.
+    Progress progress;
+  };
+
   /// `rank` of `ranks` loads.
   LoadedStates(int rank, int ranks) noexcept : rank_(rank), ranks_(ranks) {}
 
   /// What to take from a state. `calls`: those that the tensor has made. Throws `mismatch` if another part is of
   /// another step.
-  [[nodiscard]] Use use_of(const SavedState& state, std::uint64_t calls) const;
+  [[nodiscard]] Use use_of(const Saver& state, std::string_view tensor, std::uint64_t calls) const;
   /// The state has been taken so.
-  void add(const SavedState& state, Use use, std::uint64_t calls);
+  void add(const Saver& state, Use use, std::uint64_t calls);
   void forget() noexcept { loaded_.clear(); }
 
   /// The rank to which the residual of a saving rank falls.
   [[nodiscard]] int residual_owner_of(int saver) const noexcept { return saver % ranks_; }
 
  private:
-  struct First {
-    int rank = 0;
-    int ranks = 0;
-    Progress progress;
-  };
-
   int rank_;
   int ranks_;
   std::vector<std::uint64_t> loaded_;  // the ids of the states; empty: none whose residual another one could add to
-  First first_;                        // of these states
+  Saver first_;                        // of these states
   std::uint64_t calls_ = 0;            // that the tensor had made when the last of them was loaded
 };
 

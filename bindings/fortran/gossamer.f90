@@ -121,7 +121,7 @@ module gossamer
   public :: goss_average, goss_iaverage, goss_allreduce, goss_iallreduce, goss_comm_allreduce, goss_wait, goss_test
   public :: goss_tensor_create_sharded, goss_reduce_scatter, goss_ireduce_scatter, goss_allgather, goss_iallgather
   public :: goss_broadcast, goss_mix, goss_mix_flush, goss_push, goss_pull, goss_last_error, goss_version
-  public :: goss_mix_due, goss_mix_steps, goss_mix_mean, goss_mix_in_place, goss_ibroadcast
+  public :: goss_mix_due, goss_mix_dropped, goss_mix_steps, goss_mix_mean, goss_mix_in_place, goss_ibroadcast
   public :: goss_pool_create, goss_pool_destroy, goss_pool_add, goss_pool_deal, goss_pool_ideal, goss_pool_count
   public :: goss_pool_draw, goss_pool_save, goss_pool_load
   public :: goss_pool_finish, goss_pool_query, goss_pool_publish, goss_pool_fetch
@@ -207,6 +207,11 @@ module gossamer
       import
       type(goss_tensor), value :: tensor
       integer(c_int), intent(out) :: due
+    end function
+    integer(c_int) function goss_mix_dropped(comm, dropped) bind(c, name="goss_mix_dropped")
+      import
+      type(goss_comm), value :: comm
+      integer(c_int), intent(out) :: dropped
     end function
     integer(c_int) function c_tensor_save(tensor, buffer, capacity, bytes) bind(c, name="goss_tensor_save")
       import

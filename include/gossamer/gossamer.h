@@ -319,6 +319,9 @@ GOSS_API goss_status goss_barrier(goss_comm* comm);
  * connects hosts (docs/topologies.md). The ranks of a host then wait for each other, and get MISMATCH if their
  * calls differ. node=off turns this off.
  *
+ * If no key of the configuration speaks of mixing, the communicator's first mix connects the graph. On more than three
+ * ranks that call blocks, also as goss_imix, and all ranks must make it in the same order as their goss_barrier.
+ *
  * Under late= an exchange continues in the library's memory after the call has returned, and a later call adds its
  * result to `data`. If the exchange fails, the error comes from that later call. Other functions on the tensor first
  * wait until the exchange has ended; goss_tensor_stats does not wait, nor does goss_tensor_save under
@@ -357,9 +360,12 @@ GOSS_API goss_status goss_mix_flush(goss_tensor* tensor);
  * Errors: NUMERIC (a model has NaN or Inf; `mean` is unchanged), UNSUPPORTED (within a step, unless it is a flush). */
 GOSS_API goss_status goss_mix_mean(goss_tensor* tensor, const void* model, void* mean);
 
-/* Writes `config` into `text`, with a final NUL, and adds the defaults for gossip after each step of an optimiser
- * (docs/gossip.md). These are a method that suits the codec, and a graph for any number of ranks whose weights suit
- * momentum. Keys that the configuration or the environment names stay as they are. Local.
+/* Under mixing=mean an exchange leaves out a rank whose model has blown up, and gives it the common model. This
+ * function writes 1 to *dropped if that has happened to this rank since the last time it asked, and otherwise 0. Clear
+ * the optimiser's momentum then, which has blown up, too. Local. */
+GOSS_API goss_status goss_mix_dropped(goss_comm* comm, int* dropped);
+
+/* Writes `config` and purpose=gossip into `text`, with a final NUL. Local.
  *
  * Errors: ARGUMENT (`capacity` is too small; 100 bytes more than `config` has always suffice). */
 GOSS_API goss_status goss_config_for_gossip(const char* config, char* text, size_t capacity);
@@ -671,21 +677,23 @@ GOSS_API goss_status goss_tensor_residual(goss_tensor* tensor, float* out);
  * Errors: ARGUMENT (a value is not finite), UNSUPPORTED (the tensor is mixed in fragments). */
 GOSS_API goss_status goss_tensor_set_residual(goss_tensor* tensor, const float* residual);
 
-/* Writes the tensor's state into `buffer`, and its size to *bytes. To learn only the size, pass NULL as `buffer`.
+/* Writes the tensor's state into `buffer`, as a safetensors file, and its size to *bytes. To learn only the size, pass
+ * NULL as `buffer`.
  *
  * Errors: ARGUMENT (`capacity` is too small). */
 GOSS_API goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t capacity, size_t* bytes);
 
-/* Restores a state that goss_tensor_save wrote for the same name, dtype, dims and codec. The next call then gives the
- * same bits as it would have given after saving. To resume on fewer ranks, load several states one after the other:
+/* Restores a state that goss_tensor_save wrote for the same name, dtype and dims. Under the same configuration the next
+ * call gives the same bits as it would have given after saving. Under another codec or outer= the tensor takes all that
+ * still has a meaning (docs/reference/methods/states.md). To resume on fewer ranks, load several states in a row:
  * their residuals add up (docs/c_api.md#save-and-restore). On any number of ranks the following sums or means get what
  * the residuals owed to the sums or means of the run that saved.
  *
  * All ranks must load states of the same step. Otherwise the next call returns MISMATCH, and names two ranks and their
  * steps. goss_push and goss_pull have no common steps, and are exempt.
  *
- * codec=auto may choose another codec than in the run that saved. Before its first call such a tensor accepts a state
- * of any codec that `auto` can choose, and goes on with that codec.
+ * codec=auto may choose another codec than in the run that saved. Before its first call such a tensor goes on with
+ * the state's codec, if `auto` can choose that. Likewise, outer steps keep the state's step unless outer= is named.
  *
  * Errors: CORRUPT (the bytes are incomplete or altered), MISMATCH (the bytes belong to another tensor). The tensor's
  * state is then unchanged. */

@@ -664,6 +664,13 @@ class Comm {
     check(goss_comm_broadcast(get(), data, bytes, root));
   }
 
+  /// goss_mix_dropped.
+  [[nodiscard]] bool mix_dropped() const {
+    int dropped = 0;
+    check(goss_mix_dropped(get(), &dropped));
+    return dropped != 0;
+  }
+
   /// goss_barrier.
   void barrier() const { check(goss_barrier(get())); }
 

@@ -46,6 +46,8 @@ std::string value_in_force(const Config& config, const Key& key) {
     return general(config.call_timeout_seconds, 15);
   }
   if (key.name == "secret_file" && config.secret.origin() == Secret::Origin::home) return path_of_home_secret();
+  if (key.name == "codec" && !config.mix_codec.empty()) return config.mix_codec;
+  if (key.name == "topology" && config.mixes && !config.mix_graph.empty()) return config.mix_graph;
   if (key.name == "progress") return config.progress_thread ? "thread" : "polling";  // MPI may forbid the thread.
   const auto setting = config.changed.find(key.name);
   return setting == config.changed.end() ? std::string(key.fallback) : as_plain_number(key.name, setting->second.value);

@@ -282,6 +282,13 @@ goss_status goss_mix_mean(goss_tensor* tensor, const void* model, void* mean) {
   });
 }
 
+goss_status goss_mix_dropped(goss_comm* comm, int* dropped) {
+  return guard([&] {
+    required(dropped, "dropped");
+    *dropped = comm_of(comm).team().observations->has_dropped_delta.exchange(false) ? 1 : 0;
+  });
+}
+
 goss_status goss_mix_in_place(goss_tensor* tensor) {
   return guard([&] {
     TensorSlot& slot = slot_of(tensor);

@@ -40,6 +40,7 @@ class StateLoader {
     return residual_ != nullptr &&
            std::ranges::any_of(residual_->bytes(), [](std::byte b) { return b != std::byte{}; });
   }
+  void take_outer();
   void take_mailbox();
   void take_progress();
   void take_codec_memory(bool is_own);
@@ -87,9 +88,11 @@ void StateLoader::load() {
   const LoadedStates::Saver saver{saved_.rank, saved_.ranks, saved_.id, saved_.progress};
   const LoadedStates::Use use = loaded.use_of(saver, tensor_.name(), calls);
   const bool adds = use == LoadedStates::Use::residual_too;
+  if (!saved_.outer.empty()) static_cast<void>(outer_rule(saved_.outer, team_.size));  // It may throw.
   if (saved_.has_gossip()) expect_fitting_gossip();
   if (!adds) {
     take_mailbox();  // This comes first, since it may throw.
+    take_outer();
     take_progress();
     take_codec_memory(saved_.rank == team_.rank);
     take_gossip();
@@ -116,6 +119,7 @@ void StateLoader::restore(const CommonModel::State* common) {
   const bool keeps_unit = (saved_.residual_ranks == 0 && saved_.ranks >= team_.size) || !owes_something();
   if (!keeps_unit && residual_ranks() != 0) part_.state.residual_ranks = residual_ranks();
   tensor_.set_flush(false);
+  take_outer();
   mixed_.forget_gossip();
   if (common == nullptr && !saved_.has_gossip()) return;
   mixed_.prepare_gossip();
@@ -177,6 +181,15 @@ void StateLoader::take_residual(bool adds) {
 }
 
 // ---- The memory of gossip -------------------------------------------------------------------------------------------
+
+/// A default is no choice of the user, and must not change a training half way.
+void StateLoader::take_outer() {
+  const bool is_default = team_.config.changed.contains("outer") && !team_.config.names("outer");
+  const bool keeps = is_default && !saved_.outer.empty() && name_in(saved_.outer) != "none" &&
+                     saved_.outer != team_.gossip.outer &&
+                     parsed_outer(saved_.outer) != parsed_outer(team_.gossip.outer);
+  mixed_.set_outer(keeps ? saved_.outer : team_.gossip.outer);
+}
 
 /// All ranks get the same answer.
 bool StateLoader::has_same_neighbours() const {
@@ -240,6 +253,7 @@ GossipState StateLoader::gossip_for_arrays(bool has_neighbours) const {
 /// The gossip stays if the state has all of its memory. It then numbers its calls as the other ranks' gossip does.
 void StateLoader::take_gossip() {
   if (!saved_.has_gossip()) return mixed_.forget_gossip();
+  mixed_.prepare_gossip();
   const bool has_neighbours = has_same_neighbours();
   if (!has_neighbours && mixed_.mixer() != nullptr && team_.rank == 0)
     team_.log.info("the ranks have other neighbours or another method, so the gossip of '", mixed_.name(),
@@ -341,6 +355,7 @@ void reset_state(Tensor& tensor) {
     part.state.measured = {};
   }
   if (tensor.mailbox() != nullptr) tensor.mailbox()->restore({});
+  part.mixed->set_outer(tensor.team().gossip.outer);
   part.mixed->forget_gossip();
 }
 

@@ -6,7 +6,7 @@
 #include "lib/tensor/tensor.hpp"
 
 /// Gives a tensor what a state has, between the tensor's calls. The configuration rules: the tensor keeps its codec,
-/// its shares, its graph and its outer optimiser. Each array of the state is kept, is placed anew, or has lost its
+/// its shares, its graph and a named outer optimiser. Each array of the state is kept, is placed anew, or has lost its
 /// meaning and begins anew.
 namespace gossamer {
 

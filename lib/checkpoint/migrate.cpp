@@ -169,7 +169,9 @@ class Migration {
   void add_sums();
 
   [[nodiscard]] std::uint64_t outer_hash(std::string_view outer) const noexcept;
-  [[nodiscard]] Graph graph_under(std::string_view outer) const;
+  [[nodiscard]] bool has_other_defaults() const;
+  [[nodiscard]] bool has_outer(std::string_view outer) const;
+  [[nodiscard]] Graph graph_under(std::string_view outer, std::string_view mixing, std::uint64_t graph) const;
   [[nodiscard]] bool have_ranks_moved() const;
   void add_gossip_memory();
   [[nodiscard]] std::vector<Piece> pieces(const std::optional<OuterRule>& rule) const;
@@ -195,6 +197,7 @@ class Migration {
   OldHeader header_{};
   OldOrigin origin_{};
   Bytes residual_, codec_, gossip_;
+  std::string_view hashed_outer_;
   SavedState state_;
 };
 
@@ -337,9 +340,25 @@ std::uint64_t Migration::outer_hash(std::string_view outer) const noexcept {
   return outer == "none" ? 0 : hash_text(outer);
 }
 
-Migration::Graph Migration::graph_under(std::string_view outer) const {
+/// The defaults of gossip used to be only those of the class Gossip. Other programs had mixing=average, a ring and
+/// weights=auto, and the hash does not tell a ring from a hypercube.
+bool Migration::has_other_defaults() const {
+  const Config& config = team_.config;
+  if (config.names("purpose") && config.changed.at("purpose").value == "gossip") return false;
+  const auto is_by_purpose = [&](const char* key) { return config.changed.contains(key) && !config.names(key); };
+  return is_by_purpose("topology") || is_by_purpose("weights") || !config.mix_graph.empty();
+}
+
+/// GOSSTSR3 names its outer step only in the hash of the graph.
+bool Migration::has_outer(std::string_view outer) const {
+  if (has_origin()) return origin_.outer == outer_hash(outer) || origin_.outer == ~outer_hash(outer);
+  return graph_under(outer, team_.gossip.mixing, team_.topology->fingerprint()) != Graph::other ||
+         graph_under(outer, team_.gossip.mixing, 0) != Graph::other || graph_under(outer, "average", 0) != Graph::other;
+}
+
+Migration::Graph Migration::graph_under(std::string_view outer, std::string_view mixing, std::uint64_t graph) const {
   const GossipChoice& choice = team_.gossip;
-  const std::array<std::uint64_t, 5> parts = {hash_text(choice.mixing), hash_text(outer), team_.topology->fingerprint(),
+  const std::array<std::uint64_t, 5> parts = {hash_text(mixing), hash_text(outer), graph,
                                               static_cast<std::uint64_t>(team_.size), team_.config.survives ? 1U : 0U};
   std::uint64_t hash = hash_on(hash_text(""), parts);
   if (choice.in_fragments()) hash = hash_on(hash, std::array<std::uint64_t, 2>{choice.fragments, choice.late > 0});
@@ -378,14 +397,13 @@ void Migration::add_gossip_memory() {
   if (mixed_.gossip() == nullptr) refuse_configuration();
   std::vector<std::string_view> outers = {choice.outer, "nesterov:rate=1,momentum=0.75", "adaptive:blend=off"};
   for (const OuterEntry& each : outer_optimisers()) outers.push_back(each.name);
-  const auto outer = std::ranges::find_if(outers, [&](std::string_view each) {
-    if (!has_origin()) return graph_under(each) != Graph::other;
-    return origin_.outer == outer_hash(each) || origin_.outer == ~outer_hash(each);
-  });
+  const auto outer = std::ranges::find_if(outers, [&](std::string_view each) { return has_outer(each); });
   if (outer == outers.end() && has_origin()) refuse_configuration();
   if (outer == outers.end()) return;
-  state_.outer = *outer;
-  const Graph graph = graph_under(*outer);
+  state_.outer = hashed_outer_ = *outer;
+  const Graph graph = mixed_.mixer() != nullptr && has_other_defaults()
+                          ? Graph::other
+                          : graph_under(*outer, choice.mixing, team_.topology->fingerprint());
   const std::optional<OuterRule> rule = outer_rule(*outer, state_.ranks);
   const std::vector<Piece> fragments = pieces(rule);
   if (!add_common_parts(rule, fragments) && graph == Graph::other) return;
@@ -442,7 +460,7 @@ std::vector<Migration::Piece> Migration::pieces(const std::optional<OuterRule>& 
 /// Tensors of doubles had floats, too, unless the hash of their outer step is inverted.
 void Migration::add_numbers(std::string name, ElementRange elements, std::size_t count) {
   const std::size_t width = size_of(CommonModel::precision_for(mixed_.shape().dtype));
-  const std::uint64_t hash = outer_hash(state_.outer);
+  const std::uint64_t hash = outer_hash(hashed_outer_);
   if (width == sizeof(float) || origin_.outer == ~hash || (hash == 0 && !mixed_.role().is_vector))
     return state_.add(std::move(name), take_last(count * width), width, elements);
   const auto widen = [floats = take_last(count * sizeof(float))](MutableBytes out) {
@@ -463,6 +481,7 @@ bool Migration::add_common_parts(const std::optional<OuterRule>& rule, std::span
   if (has_momentum && floats <= 2 * count) refuse_configuration();
   const auto take_float = [&] { return ByteReader(take_last(sizeof(float))).get<float>(); };
   const float flags = take_float();  // The sum of 1 if the model is known, and 2 if its steps blend.
+  if (rule && rule->blends && flags < 2) state_.outer = "adaptive:blend=off";
   state_.knows_model = flags != 0 && flags != 2 ? 1 : 0;
   for (std::size_t i = rule && rule->is_adaptive ? fragments.size() : 0; i-- > 0;) {
     const std::size_t arrays = mixed_.plan().matrices().arrays_in(fragments[i].range).size();

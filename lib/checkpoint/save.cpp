@@ -91,7 +91,7 @@ SavedState state_of_sums(Tensor& tensor) {
   state.shape = tensor.shape();
   state.codec = tensor.plan().registered_codec();
   state.mixing = team.gossip.mixing;
-  state.outer = team.gossip.outer;
+  state.outer = part.mixed->outer();
   // What the other ranks have yet to hear of a loaded state is saved, too. Gossip's memory is always this rank's own.
   state.rank = part.mixed->gossip() != nullptr ? team.rank : part.state.residual_owner.value_or(team.rank);
   state.ranks = team.size;

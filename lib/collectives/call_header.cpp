@@ -76,7 +76,7 @@ std::string CallHeader::describe() const {
 }
 
 std::string_view name_of(CallHeader::Kind kind) noexcept {
-  constexpr std::array<std::string_view, 15> kNames = {"all-reduce",
+  constexpr std::array<std::string_view, 16> kNames = {"all-reduce",
                                                        "broadcast",
                                                        "gossip",
                                                        "all-reduce",
@@ -90,7 +90,8 @@ std::string_view name_of(CallHeader::Kind kind) noexcept {
                                                        "goss_comm_allgather",
                                                        "goss_comm_report, or goss_comm_destroy under report=",
                                                        "goss_pool_create",
-                                                       "goss_pool_load"};
+                                                       "goss_pool_load",
+                                                       "the first goss_mix"};
   const auto index = static_cast<std::size_t>(kind);
   return index < kNames.size() ? kNames[index] : "an unknown call";
 }

@@ -61,6 +61,7 @@ struct CallHeader {
     report,
     pool,
     pool_load,
+    first_mix,
   };
 
   std::int32_t rank = 0;

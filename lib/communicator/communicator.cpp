@@ -4,6 +4,7 @@
 #include "lib/checkpoint/load.hpp"
 #include "lib/communicator/average/average.hpp"
 #include "lib/communicator/steps/steps.hpp"
+#include "lib/team/further_connections.hpp"
 
 namespace gossamer {
 
@@ -43,6 +44,7 @@ void Communicator::change_team(std::unique_ptr<Team> team, std::span<const Carri
   for (const TensorSlot* const slot : slots) {
     wanted.push_back({slot->tensor->name(), slot->tensor->shape(), carried[wanted.size()].codec});
     wanted.back().is_carried = true;
+    wanted.back().sums_exactly = slot->tensor->plan().sums_exactly();
     wanted.back().matrices = slot->tensor->plan().matrices();
     wanted.back().array = slot->array;
   }
@@ -256,6 +258,7 @@ void Communicator::start(const Exchange& exchange, Form form) {
   if (exchange.is_mix) {
     tensors_.expect_idle(slot);
     tensor.prepare_gossip();
+    connect_to_mix(*team_);
     if (exchange.share_made) tensor.skip_to_due(*exchange.share_made);  // A new team has the count from before.
     // A member may count its local steps while the team waits to be replaced.
     if (steps_ == nullptr || tensor.mix_is_due()) team_->expect_working();

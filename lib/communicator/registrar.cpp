@@ -146,7 +146,10 @@ void Registrar::prepare(Registration& wanted) {
   const Config& config = team_.config;
   try {
     if (!wanted.has_name) take_name(wanted);
-    const std::string_view spec = choose_codec(team_, wanted.codec, wanted.shape, &wanted.reason);
+    const bool takes_mix_codec = wanted.codec.empty() && !config.mix_codec.empty() && !wanted.rows && !wanted.array;
+    wanted.sums_exactly |= takes_mix_codec;
+    const std::string_view spec =
+        takes_mix_codec ? config.mix_codec : choose_codec(team_, wanted.codec, wanted.shape, &wanted.reason);
     // The codec need not shrink a tensor that it compresses as a part of the model.
     const bool is_part = config.granularity == Granularity::model && !wanted.rows &&
                          belongs_in_bucket(wanted, codec_of_shares(std::string(spec), wanted.shape, 1));
@@ -166,6 +169,7 @@ std::unique_ptr<Tensor> Registrar::make_tensor(Registration& wanted, std::shared
   PlanSpec spec{wanted.name, wanted.shape, std::move(wanted.choice), std::move(board)};
   spec.shards = std::move(wanted.shards);
   spec.matrices = std::move(wanted.matrices);
+  spec.sums_exactly = wanted.sums_exactly;
   const std::lock_guard lock(mutex_);
   Tensor::Role role{.generation = generations_[Tag::id_of(wanted.name)]++};
   if (!spec.shards && belongs_in_bucket(wanted, codec)) join_bucket(spec, wanted.array, role);

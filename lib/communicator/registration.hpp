@@ -31,6 +31,7 @@ struct Registration {
   Matrices matrices{};                ///< See PlanSpec.
   bool is_carried = false;            ///< The tensor has had `codec` in another team, so min_compress= has no say.
   std::optional<ArrayPlace> array{};  ///< It is empty unless the tensor is one of goss_allreduce_arrays.
+  bool sums_exactly = false;          ///< See PlanSpec. The Registrar sets it for a tensor that is not carried.
   // The Registrar fills in the next fields.
   CodecChoice choice{};
   std::string reason{};  ///< It explains the choice, if the library has made the choice.

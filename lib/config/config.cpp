@@ -11,6 +11,7 @@
 #include "base/quantity.hpp"
 #include "base/quotes.hpp"
 #include "base/text.hpp"
+#include "lib/config/defaults.hpp"
 #include "lib/config/slips.hpp"
 #include "topology/topology.hpp"
 
@@ -26,10 +27,10 @@ constexpr std::array<std::string_view, 3> kEncryptWords = {"", " encrypt=on", " 
 constexpr std::array kKeys = {
     Key{"codec", "identity",
         "The codec of every tensor that names no codec, such as int8 or topk:ratio=0.01. auto chooses by the measured "
-        "links and cores."},
+        "links and cores. Without this key outer steps take int4."},
     Key{"every", "1",
         "With every=N only each Nth call of goss_mix exchanges, and the other calls count local steps. An integer from "
-        "1. All-reduces and goss_push ignore this key."},
+        "1. Above 1 it means outer steps, unless a graph or a method is named. All-reduces and goss_push ignore it."},
     Key{"timeout", "30",
         "A call fails when a rank has not answered for so many seconds. Above 0, and at most 1000000. In a "
         "communicator "
@@ -47,9 +48,12 @@ constexpr std::array kKeys = {
         "Where rank 0 writes the report when the communicator is destroyed: stderr, stdout, a file, or off. A file "
         "whose name ends in .json gets JSON. json: JSON on stderr."},
     Key{"log", "warn", "What goes to stderr: error, warn, info or debug."},
+    Key{"purpose", "auto",
+        "Which defaults the other keys get. outer: those of outer steps. gossip: those of gossip. auto: the other keys "
+        "decide."},
     Key{"topology", "",
         "Which ranks exchange messages, such as torus:4x8. If empty, a ring, but a torus for all-reduces between more "
-        "than 32 hosts."},
+        "than 32 hosts. goss_mix then takes a graph that suits its method."},
     Key{"shortcuts", "auto",
         "The route of small calls between hosts, under any topology. near: a hypercube. far: direct exchanges. auto: "
         "the round trip decides. off: only neighbours connect."},
@@ -82,8 +86,8 @@ constexpr std::array kKeys = {
         "What NaN or Inf in an input does. error: every rank gets an error. pass: uncompressed tensors may carry such "
         "values. spread: the result of an all-reduce is NaN on all ranks, so that a loss scaler skips the step."},
     Key{"max_norm_ratio", "none",
-        "A sum or outer step is refused, as for NaN, if one rank's largest value is more than so many times that of "
-        "the other ranks. A number above 2. none: such a rank only warns."},
+        "A sum is refused, as for NaN, if one rank's largest value is more than so many times that of the other ranks. "
+        "An outer step leaves such a rank out. A number above 2. none: sums only warn, and outer steps take 1000."},
     Key{"empty_loss", "warn",
         "The mean loss of goss_allreduce_arrays if no rank has samples. inf: +Inf, which no test for convergence "
         "accepts. zero: 0. warn: 0, with one warning."},
@@ -107,7 +111,7 @@ constexpr std::array kKeys = {
     Key{"mixing", "average", "The gossip method of goss_mix, such as mean or choco:gamma=auto."},
     Key{"weights", "auto",
         "The rule for the weights of a gossip graph's edges: auto, metropolis, uniform, out-uniform, max-degree, "
-        "laplacian, lazy or given."},
+        "laplacian, lazy or given. Without this key a fixed graph gets lazy weights."},
     Key{"staleness", "none",
         "In asynchronous gossip, goss_pull waits if this rank is more than so many pushes ahead of a rank that sends "
         "to it. An integer from 0."},
@@ -271,20 +275,36 @@ const char* from_environment(std::string_view key) {
   return opens_job ? nullptr : value;
 }
 
-/// Whether a value is from `key==value`, which the environment does not override.
-bool is_final(std::string_view value) noexcept {
-  return value.starts_with('=');
+/// Whether the environment leaves the key's written value alone. It does so for `key==value`, and no variable makes an
+/// exact sum lossy.
+bool is_final(std::string_view key, std::string_view value) {
+  return value.starts_with('=') || (key == "codec" && unquoted(value) == "identity");
 }
 
-/// The values that are in force. Notes in `config` which keys they change.
-Spec with_environment(Spec spec, Config& config) {
+std::string_view without_mark(std::string_view value) noexcept {
+  return value.substr(value.starts_with('=') ? 1 : 0);
+}
+
+/// The values that are in force. Notes in `config` which keys they change, and the defaults that are no keys.
+Spec with_environment_and_defaults(Spec spec, Config& config) {
   for (const Key& key : kKeys) {
-    std::string& given = spec.values.try_emplace(std::string(key.name), key.fallback).first->second;
-    const char* const variable = is_final(given) ? nullptr : from_environment(key.name);
-    if (is_final(given)) given.erase(0, 1);
-    given = without_quotes(key.name, variable != nullptr ? variable : given);
-    if (given != key.fallback) config.changed.emplace(key.name, Config::Setting{given, variable != nullptr});
+    const auto written = spec.values.find(std::string(key.name));
+    const bool is_written = written != spec.values.end();
+    const char* const variable =
+        is_written && is_final(key.name, written->second) ? nullptr : from_environment(key.name);
+    if (!is_written && variable == nullptr) continue;
+    const std::string value = without_quotes(key.name, variable != nullptr ? variable : without_mark(written->second));
+    if (value != key.fallback) config.changed.emplace(key.name, Config::Setting{value, variable != nullptr});
+    spec.values[std::string(key.name)] = value;
   }
+  Defaults defaults = defaults_for(spec.values);
+  for (const auto& [key, value] : defaults.values) {
+    if (!spec.values.emplace(key, value).second && key == "topology") spec.values[key] = value;  // It may be empty.
+    config.changed.emplace(key, Config::Setting{value, false, true});
+  }
+  config.mix_codec = std::move(defaults.mix_codec);
+  config.mix_graph = std::move(defaults.mix_graph);
+  config.mixes = defaults.mixes;
   return spec;
 }
 
@@ -296,7 +316,8 @@ std::span<const Key> config_keys() noexcept {
 
 Config Config::parse(std::string_view text) {
   Config config;
-  const Options options("configuration", with_environment(parse_words(text), config), kKeys);
+  const Options options("configuration", with_environment_and_defaults(parse_words(text), config), kKeys);
+  static_cast<void>(options.choice("purpose", {"auto", "outer", "gossip"}));
   config.names_topology = !options.text("topology").empty();
   config.topology = config.names_topology ? options.text("topology") : "ring";
   static_cast<void>(options.choice("shortcuts", {"auto", "near", "far", "off"}));
@@ -354,9 +375,14 @@ std::string Config::value_of(std::string_view key, std::string_view text) {
   for (const std::string& word : words_of(text)) {
     if (word.starts_with(start)) given = word.substr(start.size());
   }
-  if (is_final(given)) return unquoted(std::string_view(given).substr(1));
+  if (is_final(key, given)) return unquoted(without_mark(given));
   const char* value = from_environment(key);
   return unquoted(value != nullptr ? value : given);
+}
+
+bool Config::names(std::string_view key) const {
+  const auto setting = changed.find(key);
+  return setting != changed.end() && !setting->second.is_by_purpose;
 }
 
 /// A drawn secret has come by the program's own channel, so the data need be no less open than that.
@@ -387,7 +413,8 @@ std::string Config::common() const {
       shrinks && needs_majority ? " quorum=majority" : "", empty_loss == EmptyLoss::inf ? " empty_loss=inf" : "",
       fragments > 1 || late > 0 ? sentence(" fragments=", fragments, " late=", late) : "",
       max_norm_ratio ? sentence(" max_norm_ratio=", *max_norm_ratio) : "", report.empty() ? "" : " report=on",
-      period_seconds ? sentence(" period=", *period_seconds) : "", kEncryptWords[static_cast<std::size_t>(encrypt)]);
+      period_seconds ? sentence(" period=", *period_seconds) : "", mix_codec.empty() ? "" : " mix_codec=" + mix_codec,
+      mixes && !mix_graph.empty() ? " mix_graph=" + mix_graph : "", kEncryptWords[static_cast<std::size_t>(encrypt)]);
 }
 
 }  // namespace gossamer

@@ -35,13 +35,16 @@ enum class Encrypt {
 };
 
 /// A communicator's configuration: `key=value key=value …`, with quotes as in base/quotes.hpp. For each key the
-/// environment variable GOSSAMER_<KEY> takes precedence, but not over `key==value`.
+/// environment variable GOSSAMER_<KEY> takes precedence, but not over `key==value` or `codec=identity`.
 struct Config {
   std::string topology;
   bool names_topology = false;  ///< If not, `topology` is ring: see GraphChoice::is_default.
   std::string shortcuts;        ///< auto, near, far or off
   std::string weights;
   std::string codec;
+  std::string mix_codec;  ///< See Defaults.
+  std::string mix_graph;  ///< See Defaults.
+  bool mixes = false;     ///< See Defaults.
   std::string mixing;
   bool between_neighbours = true;  ///< `mixing` is not mean.
   std::string outer;
@@ -95,14 +98,17 @@ struct Config {
   struct Setting {
     std::string value;
     bool is_from_environment;
+    bool is_by_purpose = false;  ///< The user has not named the key; see Defaults.
   };
-  std::map<std::string, Setting, std::less<>> changed;  ///< the keys that do not have their defaults
+  std::map<std::string, Setting, std::less<>> changed;  ///< the keys that do not have the defaults of config_keys()
 
   /// Throws `argument`, naming the key, the value and the valid values.
   static Config parse(std::string_view text);
   /// The value of one key, even if the rest of the configuration is invalid; empty if the key is not given. For `job`
   /// and `port`: ranks need both to meet, and only when they have met can they tell each other of mistakes.
   static std::string value_of(std::string_view key, std::string_view text);
+  /// Whether the text or the environment has given the key another value than config_keys() has.
+  [[nodiscard]] bool names(std::string_view key) const;
   /// The keys that must have the same values on all ranks, as one text.
   [[nodiscard]] std::string common() const;
   /// Follows from `encrypt` and `secret`.

@@ -39,92 +39,119 @@ struct KeyFacts {
 /// A GOSSAMER_ variable reaches all communicators of all programs in its shell, and may be meant for another one.
 enum class KeyVariables { count, are_excused };
 
+/// A key asks for something if the user would miss its effect. Other keys only tune what does not happen.
+enum class IdleKey { is_harmless, asks_for_something };
+
 struct KeyRule {
+  IdleKey kind;
   std::array<std::string_view, 6> keys;
   bool (*have_effect)(const KeyFacts& facts);
   std::string_view why_not;
   KeyVariables variables = KeyVariables::count;
 };
 
+constexpr IdleKey kHarmless = IdleKey::is_harmless;
+constexpr IdleKey kAsks = IdleKey::asks_for_something;
+
 // The first rule that a key breaks is named. Keys without a rule have an effect on every communicator, or one that
 // depends on hosts and data.
 constexpr std::array kKeyRules = {
-    KeyRule{{"meet", "patience", "quorum"},
+    KeyRule{
+        kAsks, {"meet"}, [](const KeyFacts& facts) { return facts.config.shrinks; }, "on_failure=shrink is not set"},
+    KeyRule{kHarmless,
+            {"patience", "quorum"},
             [](const KeyFacts& facts) { return facts.config.shrinks; },
             "on_failure=shrink is not set"},
-    KeyRule{{"job", "port"},
+    KeyRule{kHarmless,
+            {"job", "port"},
             [](const KeyFacts& facts) { return facts.by_environment || facts.config.shrinks; },
             "the ranks have met by the program's own means, not by goss_comm_create_env",
             KeyVariables::are_excused},
-    KeyRule{{"bootstrap"},
+    KeyRule{kHarmless,
+            {"bootstrap"},
             [](const KeyFacts& facts) { return facts.by_environment; },
             "the ranks have met by the program's own means, not by goss_comm_create_env",
             KeyVariables::are_excused},
-    KeyRule{{"interface", "shortcuts", "secret_file", "encrypt"},
+    KeyRule{kHarmless,
+            {"interface", "shortcuts", "secret_file", "encrypt"},
             [](const KeyFacts& facts) { return facts.has_network(); },
             "the ranks are threads, which use no network",
             KeyVariables::are_excused},
-    KeyRule{{"interface"},
+    KeyRule{kAsks,
+            {"interface"},
             [](const KeyFacts& facts) { return Spec::parse(facts.config.transport).name != "mpi"; },
             "under transport=mpi the program's MPI chooses the network",
             KeyVariables::are_excused},
-    KeyRule{{"caches"},
+    KeyRule{kHarmless,
+            {"caches"},
             [](const KeyFacts& facts) { return facts.config.node != Node::off; },
             "under node=off ranks do not sum in shared memory"},
-    KeyRule{{"every", "every_from", "period", "outer"},
-            [](const KeyFacts& facts) { return !facts.is_pairwise(); },
-            "mixing=pairwise exchanges in every goss_push, and takes no outer steps"},
-    KeyRule{{"every_from"},
+    KeyRule{kHarmless,
+            {"every_from"},
             [](const KeyFacts& facts) { return facts.config.every > 1 || facts.config.late > 0; },
             "all calls exchange anyway, since every= is not set"},
-    KeyRule{{"every", "every_from", "period", "outer", "fragments", "late"},
+    KeyRule{kAsks,
+            {"every", "every_from", "period", "outer", "fragments", "late"},
             [](const KeyFacts& facts) { return facts.has(Use::mix); },
             "the program has not called goss_mix, and all-reduces and goss_push exchange in every call. Local steps "
             "need goss_mix, or in Python Outer"},
-    KeyRule{{"outer"},
+    KeyRule{kAsks,
+            {"outer"},
             [](const KeyFacts& facts) { return !facts.config.is_isotropic || facts.has(Use::shapes); },
             "nothing is orthogonalised, since all tensors are vectors. Register matrices with their dims, or a "
             "model's vector by goss_tensor_create_packed"},
-    KeyRule{{"mixing"},
+    KeyRule{kAsks,
+            {"mixing"},
             [](const KeyFacts& facts) { return facts.has(facts.is_pairwise() ? Use::push : Use::mix); },
             "the program has not made the call of this method: goss_mix, or goss_push for mixing=pairwise"},
-    KeyRule{{"staleness"},
+    KeyRule{kAsks,
+            {"staleness"},
             [](const KeyFacts& facts) { return facts.has(Use::push); },
             "the program has not called goss_push and goss_pull"},
-    KeyRule{{"topology"},
+    KeyRule{kAsks,
+            {"topology"},
             [](const KeyFacts& facts) { return facts.uses_graph() || !facts.has_gossip_graph(); },
             "the graph is for gossip between neighbours; all-reduces and mixing=mean go along a ring instead"},
-    KeyRule{{"weights"},
+    KeyRule{kHarmless,
+            {"weights"},
             [](const KeyFacts& facts) { return facts.is_pairwise() ? facts.has(Use::graph) : facts.uses_graph(); },
             "all-reduces, mixing=mean and mixing=pairwise give the ranks equal weights"},
-    KeyRule{{"on_failure"},
+    KeyRule{kAsks,
+            {"on_failure"},
             [](const KeyFacts& facts) { return !facts.config.survives || facts.has(Use::mix) || facts.has(Use::push); },
             "only gossip goes on without a rank. All-reduces need on_failure=shrink, and steps"},
-    KeyRule{{"on_failure", "patience", "quorum"},
+    KeyRule{kAsks,
+            {"on_failure", "patience", "quorum"},
             [](const KeyFacts& facts) { return !facts.config.shrinks || facts.has(Use::step); },
             "the program has not called goss_step_begin, and calls outside of steps fail when a member does"},
-    KeyRule{{"nonfinite"},
+    KeyRule{kHarmless,
+            {"nonfinite"},
             [](const KeyFacts& facts) { return !facts.config.spreads_nonfinite || facts.has(Use::all_reduce); },
             "only all-reduces spread NaN, and the program has made none"},
-    KeyRule{{"empty_loss"},
+    KeyRule{kHarmless,
+            {"empty_loss"},
             [](const KeyFacts& facts) { return facts.has(Use::list); },
             "the program has not called goss_allreduce_arrays",
             KeyVariables::are_excused},
-    KeyRule{{"granularity", "message_kib"},
+    KeyRule{kHarmless,
+            {"granularity", "message_kib"},
             [](const KeyFacts& facts) { return facts.has(Use::all_reduce) || facts.has(Use::mix); },
             "goss_push sends each tensor by itself, and whole"},
-    KeyRule{{"granularity"},
+    KeyRule{kHarmless,
+            {"granularity"},
             [](const KeyFacts& facts) {
               return facts.config.granularity != Granularity::model || facts.has(Use::compression);
             },
             "no tensor is compressed. Uncompressed tensors travel together under granularity=bundle"},
-    KeyRule{{"granularity"},
+    KeyRule{kHarmless,
+            {"granularity"},
             [](const KeyFacts& facts) { return facts.has(Use::bucket); },
             "it joins none of the program's tensors. Sharded tensors, matrices under a low-rank codec and all-reduces "
             "without a tensor travel alone. The small arrays of a list travel together anyway. A bundle has only "
             "uncompressed tensors of up to 4096 float32 elements",
             KeyVariables::are_excused},
-    KeyRule{{"seed"},
+    KeyRule{kHarmless,
+            {"seed"},
             [](const KeyFacts& facts) {
               const bool gossips = facts.has(Use::mix) || facts.has(Use::push);
               return facts.has(Use::chance) || is_automatic(facts.config.codec) ||
@@ -133,16 +160,19 @@ constexpr std::array kKeyRules = {
             },
             "no codec, graph or gossip method in use draws random numbers, and the program has no pool",
             KeyVariables::are_excused},
-    KeyRule{{"codec"},
+    KeyRule{kHarmless,
+            {"codec"},
             [](const KeyFacts& facts) { return is_automatic(facts.config.codec) || facts.has(Use::common_codec); },
             "each tensor has a codec of its own, is smaller than min_compress (under PyTorch also than 4096 elements), "
             "has a shape that this codec does not compress, or is summed exactly within one host",
             KeyVariables::are_excused},
-    KeyRule{{"min_compress"},
+    KeyRule{kHarmless,
+            {"min_compress"},
             [](const KeyFacts& facts) { return facts.config.codec != "identity" || facts.has(Use::own_codec); },
             "neither the configuration nor a tensor names a codec",
             KeyVariables::are_excused},
-    KeyRule{{"min_compress"},
+    KeyRule{kHarmless,
+            {"min_compress"},
             [](const KeyFacts& facts) {
               return facts.config.min_compress > kUsualMinCompress || !facts.has(Use::compression) ||
                      facts.has(Use::small_compression) || is_automatic(facts.config.codec);
@@ -203,7 +233,7 @@ void IdleKeys::note_first(Use use) {
     log_.warn("max_norm_ratio=", *config_.max_norm_ratio, " does not guard ", calls);
   const bool passes = !config_.nonfinite_is_error && !config_.spreads_nonfinite;
   if (const std::string_view calls = passes ? finite_calls(use, facts) : ""; !calls.empty())
-    log_.warn("nonfinite=pass has no effect on ", calls, ": NaN and Inf are an error there");
+    log_.info("nonfinite=pass has no effect on ", calls, ": NaN and Inf are an error there");
 }
 
 void IdleKeys::warn(unsigned uses) {
@@ -214,13 +244,15 @@ void IdleKeys::warn(unsigned uses) {
     std::size_t count = 0;
     for (const std::string_view key : rule.keys) {
       const auto setting = config_.changed.find(key);
-      if (setting == config_.changed.end()) continue;
+      if (!config_.names(key)) continue;
       const bool is_excused = setting->second.is_from_environment && rule.variables == KeyVariables::are_excused;
       if (is_excused || rule.have_effect(facts)) continue;
       idle += sentence(count++ == 0 ? "" : " and ", key, "=", as_word(setting->second.value));
       config_.changed.erase(setting);
     }
-    if (count > 0) log_.warn(idle, count == 1 ? " has" : " have", " no effect: ", rule.why_not);
+    if (count == 0) continue;
+    const std::string line = sentence(idle, count == 1 ? " has" : " have", " no effect: ", rule.why_not);
+    rule.kind == kAsks ? log_.warn(line) : log_.info(line);
   }
 }
 

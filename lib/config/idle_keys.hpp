@@ -28,7 +28,8 @@ enum class Use : unsigned {
   chance,             ///< a codec or a pool draws random numbers
 };
 
-/// Finds the keys of a configuration that have no effect, and names each in one warning. Some keys contradict others,
+/// Finds the keys of a configuration that have no effect, and names each in one line of the log. That line is a
+/// warning only if the key asks for something. Some keys contradict others,
 /// which shows at once. Others need calls that the program does not make, which shows when it has made many other
 /// calls, or at the end. For any thread.
 class IdleKeys {

@@ -133,6 +133,15 @@ constexpr std::array kRules = {
     Rule{Refused::communicator, "mixing=pairwise", "staleness=",
          [](const Combination& given) { return given.config.staleness && method_is<PairwiseAverages>(given); },
          "staleness={staleness} is for push-sum, and mixing={method} needs no such bound: leave staleness= out"},
+    Rule{Refused::communicator, "mixing=pairwise", "every=, every_from=, period=, outer=",
+         [](const Combination& given) {
+           const Config& config = given.config;
+           return method_is<PairwiseAverages>(given) &&
+                  (config.every > 1 || config.every_from > 0 || config.outer != "none");
+         },
+         "mixing={method} exchanges in every goss_push, and takes no outer steps: leave every=, every_from=, period= "
+         "and "
+         "outer= out"},
     Rule{Refused::alloc, "on_failure=shrink", "shared arrays",
          [](const Combination& given) { return given.config.shrinks; },
          "goss_alloc does not go with on_failure=shrink: a rank that is left out could write there"},

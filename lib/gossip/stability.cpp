@@ -97,6 +97,15 @@ bool is_stable(const OuterRule& rule, std::string_view mixing, const Topology& g
   return rule.alpha * curvature * (rule.nesterov ? 1 + 2 * rule.beta : 1) < 2 * (1 + rule.beta) - 1e-9;
 }
 
+OuterRule stable_under(OuterRule rule, const std::string& codec, const Shape& tensor) {
+  if (rule.is_isotropic || codec == "identity" || tensor.count() == 0) return rule;
+  if (find_codec(Spec::parse(codec).name).needs_matrix || !make_codec(codec, tensor).error_feedback) return rule;
+  const double most = 1 / std::max(1 - contraction_of(codec, tensor, kTypicalStep), 1e-9);
+  rule.alpha = std::min(rule.alpha, most);
+  rule.beta = std::min(rule.beta, 1 - rule.alpha / most);
+  return rule;
+}
+
 bool delays_pull(std::string_view mixing, std::string_view codec, const Shape& tensor) {
   const auto* const rounds = std::get_if<NeighbourRounds>(&find_gossip_method(mixing).kind);
   if (rounds == nullptr) return false;

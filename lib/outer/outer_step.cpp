@@ -34,8 +34,28 @@ void OuterStep::find_changes(Call& call, const Exchange& exchange) const {
   }
 }
 
-/// Nothing is compressed until the common model is known.
+/// A refused exchange changes nothing, so the ranks make it again without the delta that has blown up.
 Task OuterStep::average(const Exchange& exchange) {
+  NormWatch& watch = plan_.norm_watch();
+  const Team& team = plan_.team();
+  const ElementRange elements = exchange.changes.elements();
+  for (;; plan_.call().tag = plan_.next_tag()) {
+    watch.expect_deltas([this, elements] { return magnitude_of(common_.precision(), common_.values(elements), {}); });
+    try {
+      co_await average_once(exchange);
+      co_return;
+    } catch (const Error& error) {
+      if (!watch.blown_up()) throw;
+      if (watch.blown_up() != team.rank) continue;
+      std::ranges::fill(exchange.changes.values, std::byte{0});
+      team.observations->has_dropped_delta = true;
+      team.log.warn(error.what(), ". Its steps since the last exchange are dropped. Check this rank's data");
+    }
+  }
+}
+
+/// Nothing is compressed until the common model is known.
+Task OuterStep::average_once(const Exchange& exchange) {
   const Op uncompressed = plan_.exact() ? Op::mean : Op::mean_of_models;
   const SumRequest request{.data = exchange.changes.values.data(),
                            .op = common_.is_known() ? Op::mean_of_changes : uncompressed,

@@ -56,6 +56,7 @@ class OuterStep {
   [[nodiscard]] CoroutineHome& home() noexcept { return plan_.home(); }
 
  private:
+  Task average_once(const Exchange& exchange);
   void note_for_report(const CommonModel::Part& mean) const;
 
   Plan& plan_;

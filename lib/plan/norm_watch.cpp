@@ -11,6 +11,7 @@ namespace {
 // A factor of 32 alarms if it lasts. The gradients of ranks with unlike data differ by less.
 constexpr int kLead = 5 * kMagnitudesPerOctave;
 constexpr int kCallsInLead = 8;
+constexpr double kMaxRatioOfDeltas = 1000;
 
 }  // namespace
 
@@ -19,6 +20,9 @@ std::optional<Error> NormWatch::judge(const Magnitudes& all, Op op, std::string_
   // If even the smallest values have grown, all ranks have changed together.
   const auto others =
       static_cast<Magnitude>(std::max<int>(usual_ != 0 ? usual_ : all.second, all.second != 0 ? all.smallest : 0));
+  if (op == Op::mean_of_changes) {
+    if (std::optional<Error> refusal = judge_deltas(all, others, tensor)) return refusal;
+  }
   if (others == 0) return std::nullopt;
   const double times = norm_of(all.largest()) / norm_of(others);
   if (measures_all_ && times > *team_.config.max_norm_ratio) {
@@ -35,6 +39,26 @@ std::optional<Error> NormWatch::judge(const Magnitudes& all, Op op, std::string_
     watch_own_lead(all, tensor);
   }
   return std::nullopt;
+}
+
+/// One rank may do all the learning while the others hardly move. So by default a delta has blown up only if it also
+/// dwarfs the earlier deltas of all ranks, and exceeds every weight of the model.
+std::optional<Error> NormWatch::judge_deltas(const Magnitudes& all, Magnitude others, std::string_view tensor) {
+  const std::optional<double>& written = team_.config.max_norm_ratio;
+  const Magnitude usual = written ? others : std::max(others, usual_largest_);
+  const double times = usual == 0 ? 0 : norm_of(all.largest()) / norm_of(usual);
+  const auto wrecks_model = [&] {
+    const Magnitude model = of_model_();
+    return model != 0 && all.largest() > model;
+  };
+  if (times <= written.value_or(kMaxRatioOfDeltas) || !(written || wrecks_model())) {
+    usual_largest_ = static_cast<Magnitude>(std::max<int>(all.largest(), usual_largest_ - 1));
+    return std::nullopt;
+  }
+  blown_up_ = all.rank_of_largest();
+  if (blown_up_ == team_.rank) team_.observations->times_larger = times;
+  return Error(Status::numeric, sentence("rank ", *blown_up_, " has moved '", tensor, "' ", general(times, 2),
+                                         " times as far as the other ranks"));
 }
 
 /// A rank may well lead on one tensor, such as an expert that only its data use. So it must lead on most tensors.

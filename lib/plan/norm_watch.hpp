@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string_view>
 
@@ -42,6 +43,14 @@ class NormWatch {
   /// For the driving thread. Warns if this rank's values are too large. Returns the error if the call is refused.
   [[nodiscard]] std::optional<Error> judge(const Magnitudes& all, Op op, std::string_view tensor);
 
+  /// Comes before each outer step. `of_model` returns the magnitude of the common model, alike on all ranks.
+  void expect_deltas(std::function<Magnitude()> of_model) {
+    of_model_ = std::move(of_model);
+    blown_up_.reset();
+  }
+  /// The rank for whose delta that outer step has been refused.
+  [[nodiscard]] std::optional<int> blown_up() const noexcept { return blown_up_; }
+
  private:
   static constexpr std::uint64_t kFirstCalls = 16;
   static constexpr std::uint64_t kInterval = 17;  // A prime does not fall into step with the program's own periods.
@@ -50,15 +59,19 @@ class NormWatch {
   // A rank measures long before that. So when all ranks grow together, they learn it of each other.
   static constexpr int kGrowth = kBlowUp / 2;
 
+  [[nodiscard]] std::optional<Error> judge_deltas(const Magnitudes& all, Magnitude others, std::string_view tensor);
   void watch_own_lead(const Magnitudes& all, std::string_view tensor);
   void warn(double times, std::string_view tensor, std::string_view since) const;
 
   const Team& team_;
   bool measures_all_;
   Op op_ = Op::sum;
-  Magnitude usual_ = 0;  // The second largest magnitude in the recent calls with this op.
-  int lead_ = 0;         // Like Observations::lead, for these calls alone.
-  int excess_ = 0;       // The sum of the differences in magnitude, over the calls that lead_ counts.
+  Magnitude usual_ = 0;          // The second largest magnitude in the recent calls with this op.
+  Magnitude usual_largest_ = 0;  // The largest magnitude in the recent outer steps.
+  std::function<Magnitude()> of_model_;
+  std::optional<int> blown_up_;
+  int lead_ = 0;    // Like Observations::lead, for these calls alone.
+  int excess_ = 0;  // The sum of the differences in magnitude, over the calls that lead_ counts.
 };
 
 }  // namespace gossamer

@@ -27,8 +27,8 @@ bool compresses_sums(const Team& team, std::string_view codec) {
 
 HostBoard::Layout board_layout(const Team& team, const Shape& shape, const CodecChoice& codec) {
   const HostGroup& group = team.host->group();
-  const bool sums =
-      is_uncompressed(*codec.codec) || codec.dense_calls > 0 || compresses_sums(team, codec.spec) || team.host_mixing;
+  const bool sums = is_uncompressed(*codec.codec) || codec.dense_calls > 0 || !team.config.mix_codec.empty() ||
+                    compresses_sums(team, codec.spec) || team.host_mixing;
   const std::size_t most_shown = std::max(most_record_bytes(team.size), MemorySum::most_summed_by_all(group));
   // A bucket takes the board of its first tensor, and fragments take the board of their model.
   const bool is_alone = team.config.granularity == Granularity::tensor && !team.gossip.in_fragments();
@@ -69,6 +69,7 @@ Plan::Plan(const Team& team, PlanSpec spec)
       board_(std::move(spec.board)),
       layout_(spec.layout),
       is_between_ranks_(spec.is_between_ranks),
+      sums_exactly_(spec.sums_exactly),
       registered_codec_(spec.codec.spec),
       codec_entry_(find_codec(Spec::parse(registered_codec_).name)),
       codec_(spec.codec.spec),
@@ -155,6 +156,7 @@ NetworkLevel::Setup Plan::network_setup(std::uint32_t dense_calls) {
               : NetworkLevel::Setup{
                     ranks, local_->share_shape(), board_, {team_, name() + ", summed over a group", ranks.size()}};
   setup.dense_calls = dense_calls;
+  setup.sums_exactly = sums_exactly_;
   setup.codec = codec_;
   setup.algorithm = choice_below_.value_or(choice_).algorithm;
   return setup;
@@ -229,6 +231,7 @@ Task Plan::reduce(SumRequest request) {
   // A loaded residual changes the state or the data before the sum.
   if (request.snapshot != nullptr && (state_.is_edited || has_loaded())) request.snapshot = nullptr;
   watch_norm(request);
+  if (sums_exactly_ && !exact() && request.op != Op::mean_of_changes) return sum(request);
   adapt_residual(request.op);
   return state_.carried.empty() ? sum(request) : sum_with_carried(std::move(request));
 }
@@ -423,7 +426,7 @@ bool Plan::prepare_device(const DeviceAllocation& place) {
   if (local_) return local_->gpu() != nullptr;
   if (!network_.prepare_device(place)) return false;
   prepare_magnitudes(place);
-  return dense_calls() == 0;
+  return !network_.may_bypass_codec();
 }
 
 std::optional<DeviceData> Plan::look_on_device(const std::byte* data, const DeviceAllocation& place) {

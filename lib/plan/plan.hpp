@@ -42,6 +42,7 @@ struct PlanSpec {
   std::optional<UnregisteredCalls> unregistered{};
   std::optional<Shards> shards{};  ///< It is empty unless the tensor is sharded.
   Matrices matrices{};             ///< A vector consists of these matrices. If there are none, the shape decides.
+  bool sums_exactly = false;       ///< The codec compresses only the deltas of outer steps, and no all-reduce.
 };
 
 /// Whether the lossy codec compresses the sums of a host's ranks, and not each rank's values. A single host then
@@ -178,6 +179,7 @@ class Plan {
   /// Differs from codec_spec() where the ranks sum in a way that needs no codec.
   [[nodiscard]] const std::string& registered_codec() const noexcept { return registered_codec_; }
   [[nodiscard]] bool exact() const noexcept { return network_.exact(); }
+  [[nodiscard]] bool sums_exactly() const noexcept { return sums_exactly_; }
   [[nodiscard]] std::uint32_t dense_calls() const noexcept { return network_.dense_calls(); }
   /// How the ranks of a host cut the array before they compress it.
   [[nodiscard]] const Shares& shares() const noexcept { return shares_; }
@@ -220,6 +222,7 @@ class Plan {
   std::shared_ptr<HostBoard> board_;
   std::uint32_t layout_;
   bool is_between_ranks_;
+  bool sums_exactly_;
   std::string registered_codec_;
   const CodecEntry& codec_entry_;
   std::string codec_;

@@ -71,6 +71,16 @@ Task take_connections(CoroutineHome& /*home*/, const Team& team, FailureDetector
 
 }  // namespace
 
+/// Up to three ranks are all neighbours on a ring.
+void connect_to_mix(const Team& team) {
+  if (team.is_connected_to_mix() || team.size <= 3 || team.reaches_mixing_peers) return;
+  TeamCall call(team, CallHeader::Kind::first_mix);
+  if (team.reaches_mixing_peers) return;  // Another thread was first.
+  connect_further(call, team.mixing_peers(),
+                  "goss_mix needs further connections for its graph (topology=ring needs none)");
+  team.reaches_mixing_peers = true;
+}
+
 void connect_further(TeamCall& call, std::span<const int> wanted, std::string_view need) {
   const Team& team = call.team();
   const std::vector<int> peers = unconnected_peers(team, wanted);

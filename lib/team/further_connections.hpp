@@ -12,4 +12,7 @@ namespace gossamer {
 /// as before. `call` must be one that all ranks make in the same order.
 void connect_further(TeamCall& call, std::span<const int> wanted, std::string_view need);
 
+/// Collective, unless the team has the connections of goss_mix already.
+void connect_to_mix(const Team& team);
+
 }  // namespace gossamer

@@ -105,7 +105,8 @@ struct Observations {
   std::atomic<std::uint64_t> unseen_waits = 0;
   std::atomic<std::uint64_t> joined = 0;  ///< It is 0 for a founder, and larger for a process that has joined later.
   std::atomic<double> probe_seconds = 0;  ///< Reports have measured the links for so long.
-  std::atomic<double> times_larger = 0;   ///< It is 0 unless this rank has warned of its values.
+  std::atomic<bool> has_dropped_delta = false;  ///< See goss_mix_dropped().
+  std::atomic<double> times_larger = 0;         ///< It is 0 unless this rank has warned of its values.
 
   Mutex mutex;
   OuterFigures outer GOSSAMER_GUARDED_BY(mutex);

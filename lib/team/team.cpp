@@ -159,17 +159,30 @@ bool Team::is_on_this_host(int other) const noexcept {
   return places[static_cast<std::size_t>(other)].host == places[static_cast<std::size_t>(rank)].host;
 }
 
+const Topology& Team::graph_of_ranks() const {
+  if (config.mix_graph.empty()) return *topology;
+  const std::lock_guard lock(graph_mutex_);
+  const GraphChoice choice{config.weights, config.seed, nullptr, false, rank};
+  if (!mix_graph_) mix_graph_ = std::make_unique<Topology>(Topology::from_spec(config.mix_graph, places, choice));
+  return *mix_graph_;
+}
+
+std::vector<int> Team::mixing_peers() const {
+  if (!host_mixing) return graph_of_ranks().neighbours(rank);
+  std::vector<int> peers;
+  if (host_mixing->partners().empty()) return peers;
+  for (const int other : host_mixing->hosts().neighbours(host_mixing->host()))
+    peers.push_back(host_mixing->partners()[static_cast<std::size_t>(other)]);
+  return peers;
+}
+
 std::vector<int> Team::neighbours() const {
   const std::vector<int> in_graph = topology->neighbours(rank);
   std::set<int> ranks(in_graph.begin(), in_graph.end());
   if (host) {
     for (const RankDimension& each : host->group().between) ranks.insert(each.peers.begin(), each.peers.end());
   }
-  if (host_mixing && !host_mixing->partners().empty()) {
-    for (const int other : host_mixing->hosts().neighbours(host_mixing->host())) {
-      ranks.insert(host_mixing->partners()[static_cast<std::size_t>(other)]);
-    }
-  }
+  if (is_connected_to_mix()) std::ranges::copy(mixing_peers(), std::inserter(ranks, ranks.end()));
   if (gossip.is_isotropic) {
     const Proxies proxies(*this, host && (host->group().hosts > 1 || config.node == Node::on));
     ranks.insert(proxies.own.begin(), proxies.own.end());
@@ -191,6 +204,7 @@ std::string Team::describe() const {
   if (!topology->reason().empty()) text += "\nchosen: " + topology->reason();
   if (host) text += "\nall-reduces: " + host->group().describe();
   if (const std::string words = shortcuts.describe(); !words.empty()) text += "\nshortcuts: " + words;
+  if (config.mixes && !config.mix_graph.empty()) text += "\ngraph of goss_mix: " + config.mix_graph;
   if (host_mixing) {
     text += sentence("\ngossip: the ", host->group().ranks.size, " ranks of a host take their mean, then ",
                      host->group().hosts, " hosts mix, spectral gap ", host_mixing->spectral_gap());

@@ -68,14 +68,20 @@ class Team {
   [[nodiscard]] std::vector<int> neighbours() const;
   /// This rank's row and column of the mixing matrix in a round of goss_mix.
   [[nodiscard]] Neighbourhood mixing(std::uint64_t round) const {
-    return host_mixing ? host_mixing->at(round) : topology->at(rank, round);
+    return host_mixing ? host_mixing->at(round) : graph_of_ranks().at(rank, round);
   }
+  /// The graph of goss_mix between ranks. It is `topology`, unless the configuration has a Config::mix_graph.
+  [[nodiscard]] const Topology& graph_of_ranks() const;
   /// The graph of goss_mix. Its vertices are ranks, or hosts.
-  [[nodiscard]] const Topology& mixing_graph() const noexcept { return host_mixing ? host_mixing->hosts() : *topology; }
+  [[nodiscard]] const Topology& mixing_graph() const { return host_mixing ? host_mixing->hosts() : graph_of_ranks(); }
+  /// The ranks with which this rank exchanges the messages of goss_mix.
+  [[nodiscard]] std::vector<int> mixing_peers() const;
+  /// Whether the team has those connections from its start. Otherwise the first goss_mix makes them.
+  [[nodiscard]] bool is_connected_to_mix() const noexcept { return config.mixes || config.mix_graph.empty(); }
   /// The rounds of goss_mix after which the mixing matrices repeat.
-  [[nodiscard]] std::uint64_t mixing_period() const noexcept { return mixing_graph().period(); }
+  [[nodiscard]] std::uint64_t mixing_period() const { return mixing_graph().period(); }
   [[nodiscard]] double spectral_gap() const {
-    return host_mixing ? host_mixing->spectral_gap() : topology->spectral_gap();
+    return host_mixing ? host_mixing->spectral_gap() : graph_of_ranks().spectral_gap();
   }
   /// The lines of goss_comm_describe that come before the tensors.
   [[nodiscard]] std::string describe() const;
@@ -122,6 +128,7 @@ class Team {
   std::unique_ptr<Endpoint> endpoint;
   std::string device;  ///< See Bootstrap::device().
   mutable bool reaches_proxies = false;
+  mutable std::atomic<bool> reaches_mixing_peers = false;
   /// Only connect_further() uses these two fields. Each endpoint passes on to the endpoint before.
   mutable std::vector<int> further_peers;
   mutable std::vector<std::unique_ptr<Endpoint>> further_endpoints;
@@ -131,6 +138,9 @@ class Team {
   friend class TeamCall;
 
   [[nodiscard]] std::vector<int> ranks_cut_off() const;
+
+  mutable std::mutex graph_mutex_;
+  mutable std::unique_ptr<Topology> mix_graph_;  // graph_mutex_ guards it. Most programs never need it.
 
   // Order of memory: these three publish no data, and need no order.
   mutable std::atomic<std::uint32_t> calls_at_start_{0};

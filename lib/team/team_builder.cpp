@@ -445,8 +445,7 @@ void TeamBuilder::share_memory(const Links& links) {
   };
   const std::vector<MemoryContact> all = all_or_none<MemoryContact>(bootstrap_, [&](MemoryContact& mine) {
     team_.host = std::make_unique<HostRanks>(std::move(group), team_.sleeper, team_.arrays);
-    const bool mixes = config_.mixing != "average" || config_.every > 1 || team_.gossip.outer != "none";
-    mine = {team_.host->contact(), !mixes && !config_.prefers_host_memory && CudaDriver::is_in_use()};
+    mine = {team_.host->contact(), !config_.mixes && !config_.prefers_host_memory && CudaDriver::is_in_use()};
   });
   const bool must = config_.node == Node::on;
   std::string refusal = !must && std::ranges::any_of(all, &MemoryContact::has_gpu) ? "the program uses GPUs" : "";
@@ -497,7 +496,8 @@ void TeamBuilder::mix_by_hosts(const Links& links) {
   } else {
     try {
       const GraphChoice choice{config_.weights, config_.seed, &links, false, static_cast<int>(group.host)};
-      Topology hosts = graph_of_hosts(config_.topology, group.leaders(), choice);
+      Topology hosts =
+          graph_of_hosts(config_.mix_graph.empty() ? config_.topology : config_.mix_graph, group.leaders(), choice);
       check_graph("gossip between hosts", method.graph, hosts);
       team_.host_mixing.emplace(std::move(hosts), group);
     } catch (const Error& error) {
@@ -505,7 +505,8 @@ void TeamBuilder::mix_by_hosts(const Links& links) {
       obstacle = error.what();
     }
   }
-  if (team_.host_mixing && config_.node != Node::on && !team_.host_mixing->keeps_up_with(*team_.topology)) {
+  if (team_.host_mixing && config_.node != Node::on && !group.even() &&
+      !team_.host_mixing->keeps_up_with(team_.graph_of_ranks())) {
     team_.host_mixing.reset();
     obstacle = "hosts of different sizes might come together more slowly; node=on lets them mix";
   }
@@ -514,7 +515,7 @@ void TeamBuilder::mix_by_hosts(const Links& links) {
 }
 
 void TeamBuilder::mind_outer_momentum() {
-  if (!config_.between_neighbours) return;
+  if (!config_.between_neighbours || config_.outer == "none") return;
   const Topology& graph = team_.mixing_graph();
   const std::optional<OuterRule> rule = outer_rule(config_.outer, team_.size);
   if (team_.rank != 0 || !rule || is_stable(*rule, config_.mixing, graph)) return;

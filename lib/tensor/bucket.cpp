@@ -71,6 +71,7 @@ void Bucket::seal() {
   const auto members_hash = static_cast<std::uint32_t>(identity ^ identity >> 32);
   PlanSpec spec{name(), shape, make_codec(codec_, shape), members_.front().board, members_hash};
   spec.matrices = std::move(matrices);
+  spec.sums_exactly = codec_ == team_.config.mix_codec;
   vector_ = allocating_for(
       name(), shape, [&] { return std::make_unique<Tensor>(team_, std::move(spec), Tensor::Role{.is_vector = true}); });
 }

@@ -36,7 +36,7 @@ std::unique_ptr<ModelExchange> make_rounds(Plan& plan, const GossipMethod& metho
       plan, method, fingerprint, NeighbourExchange::Values{plan.shape(), plan.codec_spec(), plan.team().dimensions});
 }
 
-std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerprint) {
+std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerprint, std::string_view outer) {
   const Team& team = plan.team();
   const GossipMethod& method = find_gossip_method(team.gossip.mixing);
   check_graph(sentence("mixing=", method.name), method.graph, mixing_graph_of(plan).topology);
@@ -51,7 +51,8 @@ std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerpri
     return std::make_unique<LateRounds>(plan, std::move(rounds));
   }
   if (std::holds_alternative<MeanOfGroup>(method.kind)) return std::make_unique<GroupMean>(plan);
-  const std::optional<OuterRule> rule = outer_rule(team.gossip.outer, team.size);
+  std::optional<OuterRule> rule = outer_rule(outer, team.size);
+  if (rule) rule = stable_under(*rule, plan.registered_codec(), plan.shape());
   if (team.gossip.in_fragments()) return std::make_unique<Fragments>(plan, rule.value_or(OuterRule()));
   const bool loses_nothing = plan.exact() && size_of(plan.shape().dtype) > 2;
   if (loses_nothing && !rule) return std::make_unique<MeanOfAllRanks>(plan);
@@ -60,10 +61,9 @@ std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerpri
 
 }  // namespace
 
-Gossip::Gossip(Plan& plan, GossipRounds& rounds)
-    : plan_(plan), rounds_(rounds), exchange_(make_exchange(plan, fingerprint())) {
+Gossip::Gossip(Plan& plan, GossipRounds& rounds, std::string_view outer)
+    : plan_(plan), rounds_(rounds), exchange_(make_exchange(plan, fingerprint(), outer)) {
   const Team& team = plan.team();
-  const std::string_view outer = team.gossip.outer;
   const std::optional<OuterRule> rule = outer_rule(outer, team.size);
   if (!rule || journal() != nullptr) return;
   common_.emplace(plan.shape(), rule);
@@ -83,11 +83,11 @@ Fragments* Gossip::fragments() const noexcept {
   return dynamic_cast<Fragments*>(exchange_.get());
 }
 
-std::uint32_t Gossip::fingerprint() const noexcept {
+std::uint32_t Gossip::fingerprint() const {
   const Team& team = plan_.team();
   const GossipChoice& choice = team.gossip;
   const std::uint64_t parts[] = {fnv1a(choice.mixing.data(), choice.mixing.size()),
-                                 fnv1a(choice.outer.data(), choice.outer.size()), team.topology->fingerprint(),
+                                 fnv1a(choice.outer.data(), choice.outer.size()), team.graph_of_ranks().fingerprint(),
                                  static_cast<std::uint64_t>(team.size), team.config.survives ? 1U : 0U};
   return static_cast<std::uint32_t>(fnv1a(reinterpret_cast<const char*>(parts), sizeof parts));
 }
@@ -103,14 +103,14 @@ std::uint64_t Gossip::graph() const {
     const bool has_fixed_sums = find_gossip_method(team.gossip.mixing).graph.constant && !team.config.survives;
     if (has_fixed_sums) text += sentence(' ', team.config.weights);
   }
-  const std::span<const int> order = depends_on_positions() ? team.topology->order() : std::span<const int>();
+  const std::span<const int> order = depends_on_positions() ? team.graph_of_ranks().order() : std::span<const int>();
   return fnv1a(reinterpret_cast<const char*>(order.data()), order.size_bytes(), fnv1a(text.data(), text.size()));
 }
 
 bool Gossip::depends_on_positions() const {
   const Team& team = plan_.team();
   if (mixer() == nullptr || mixer()->state().empty() || team.size <= 2) return false;
-  if (plan_.host_mixing() == nullptr && !team.topology->follows_order()) return false;
+  if (plan_.host_mixing() == nullptr && !team.graph_of_ranks().follows_order()) return false;
   return find_gossip_method(team.gossip.mixing).graph.constant || mixer()->learns_from_neighbours();
 }
 

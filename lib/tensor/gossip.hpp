@@ -26,7 +26,8 @@ struct GossipRounds {
 class Gossip {
  public:
   /// Throws `argument` if the team's graph does not suit the gossip method. All arguments must outlive the calls.
-  Gossip(Plan& plan, GossipRounds& rounds);
+  /// `outer` is the spec of the outer optimiser.
+  Gossip(Plan& plan, GossipRounds& rounds, std::string_view outer);
 
   /// Makes the exchange of a call of goss_mix that is due. Then the outer optimiser, if there is one, makes its step.
   Task mix(Call& call, const CallData& model, MixStep step);
@@ -57,7 +58,7 @@ class Gossip {
 
  private:
   /// Hash of the method, the graph, the outer optimiser, and whether the communicator survives failures.
-  [[nodiscard]] std::uint32_t fingerprint() const noexcept;
+  [[nodiscard]] std::uint32_t fingerprint() const;
   Task compare_rounds(Call& call);
 
   Plan& plan_;

@@ -26,9 +26,9 @@ struct MixingGraph {
   }
 };
 
-inline MixingGraph mixing_graph_of(const Plan& plan) noexcept {
+inline MixingGraph mixing_graph_of(const Plan& plan) {
   const HostMixing* const hosts = plan.host_mixing();
-  if (hosts == nullptr) return {*plan.team().topology, plan.team().rank};
+  if (hosts == nullptr) return {plan.team().graph_of_ranks(), plan.team().rank};
   return {hosts->hosts(), hosts->host(), hosts->partners(), hosts->partners().empty()};
 }
 

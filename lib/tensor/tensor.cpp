@@ -74,7 +74,7 @@ void Tensor::prepare_gossip() {
   expect_allowed(Refused::mix);
   if (team().config.shrinks && team().gossip.in_fragments()) expect_mix_between_ranks();
   if (role_.bucket) return role_.bucket->prepare_gossip();
-  gossip_ = allocating_for(name(), shape(), [&] { return std::make_unique<Gossip>(plan_, rounds_); });
+  gossip_ = allocating_for(name(), shape(), [&] { return std::make_unique<Gossip>(plan_, rounds_, outer_); });
   if (const Fragments* const parts = gossip_->fragments()) {
     const std::lock_guard lock(describing_);
     algorithms_of_fragments_ = parts->describe_algorithm();
@@ -169,7 +169,7 @@ Task Tensor::sum_among_survivors(std::span<double> values) {
 }
 
 void Tensor::go_on_from(MutableBytes mean) {
-  if (outer_rule(team().gossip.outer, team().size)) prepare_gossip();  // The first outer step begins at this mean.
+  if (outer_rule(outer_, team().size)) prepare_gossip();  // The first outer step begins at this mean.
   if (gossip_) gossip_->go_on_from(mean);
 }
 
@@ -278,6 +278,7 @@ std::string Tensor::describe() const {
   };
   const std::string method = mixer() != nullptr ? mixer()->describe() : "";
   if (!method.empty()) add(sentence("mixing=", team().gossip.mixing, ", ", method));
+  if (outer_ != team().gossip.outer) add(sentence("keeps outer=", outer_, " of its loaded state"));
   for (const Failure& failure : team().engine->failures()) add(describe_failed(failure.rank));
   return text;
 }
@@ -292,7 +293,7 @@ std::string Tensor::describe_algorithm() const {
   const std::lock_guard lock(describing_);
   if (!algorithms_of_fragments_.empty())
     return sentence(algorithms_of_fragments_, "; all-reduces take ", plan_.describe_algorithm());
-  return OuterStep::describe_algorithm(plan_, OuterStep::flattens(plan_, outer_rule(team().gossip.outer, team().size)));
+  return OuterStep::describe_algorithm(plan_, OuterStep::flattens(plan_, outer_rule(outer_, team().size)));
 }
 
 /// Says since which round gossip goes on without the rank, and how much of this rank's push-sum weight is lost with it.

@@ -78,6 +78,13 @@ class Tensor {
   /// Null unless the exchanges move a common model. Only the first tensor of a bucket has the journal of the vector.
   [[nodiscard]] MoveJournal* journal() const;
   void forget_gossip();
+  /// The spec of the outer optimiser. If outer= is left to its default, a loaded run keeps the one that it had.
+  [[nodiscard]] const std::string& outer() const noexcept { return outer_; }
+  /// Forgets the gossip if the spec differs.
+  void set_outer(std::string_view outer) {
+    if (outer != outer_) forget_gossip();
+    outer_ = outer;
+  }
   /// Says that a load or a reset is about to move the tensor to this round.
   void expect_round(std::uint64_t round) noexcept { rounds_.are_compared &= round == plan_.progress().rounds; }
 
@@ -136,6 +143,7 @@ class Tensor {
   bool flushes_ = false;   // The next mix is a flush.
   double share_made_ = 1;  // of the next mix
   GossipRounds rounds_;
+  std::string outer_{team().gossip.outer};
   std::unique_ptr<Gossip> gossip_;
   mutable std::mutex describing_;
   std::string algorithms_of_fragments_;  // describing_ guards this text, which is empty before the first mix.

@@ -41,7 +41,7 @@ REFUSED_WITHOUT = [
     ("mixing=choco|choco-push-sum|dcd|ecd|powergossip", f"topology!={CHANGING}"),
     ("mixing=powergossip|pairwise", f"topology!={DIRECTED}|one-peer-exponential"),
     ("mixing=moshpit", "topology=moshpit|matching|complete|auto"),
-    ("mixing=pairwise", "!staleness"),
+    ("mixing=pairwise", "!staleness !every !every_from !period !outer"),
     ("staleness", f"topology!={CHANGING}"),
     ("weights", f"topology!={CHANGING}"),
     ("weights=metropolis|laplacian", f"topology!={DIRECTED}"),

@@ -25,7 +25,7 @@ PLACEMENTS = {
 }
 STRIKES_AT = 2  # the step before which a trouble strikes
 _REFUSALS = gossamer.Status.ARGUMENT, gossamer.Status.UNSUPPORTED
-_IDLE = re.compile(r"warn: (.*) (?:has no effect|have no effect|does not guard)")
+_IDLE = re.compile(r"(?:warn|info): (.*) (?:has no effect|have no effect|does not guard)")
 _DOUBT = re.compile(r"warn: (?:(?:mixing|outer)=\S+|goss_comm_allreduce .*) may not converge")
 #: What describe() only repeats from the configuration, and what it measures.
 _NO_CHOICE = re.compile(r"^(config|topology|links|codecs|chosen):.*|port \d+|(?<=\d):\d+|round trips? .*? [mu]s", re.M)
@@ -131,7 +131,7 @@ def waits_for_nobody(job):
 
 def usual_values(job):
     """What a job has for keys that it does not name: quick to set up, and safe on a busy machine."""
-    usual = {"transport": "tcp" if shrinks(job) else "inproc"}
+    usual = {"transport": "tcp" if shrinks(job) else "inproc", "log": "info"}  # Harmless idle keys are named there.
     if shrinks(job):
         usual["patience"] = "60"
     if (job["transport"] or usual["transport"]) != "inproc":

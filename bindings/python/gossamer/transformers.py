@@ -51,7 +51,7 @@ class Outer(TrainerCallback):
     def __init__(
         self,
         trainer: Trainer,
-        config: str = "every=30 codec=int4",
+        config: str = "",
         *,
         local: Sequence[str] = (),
         keep: Sequence[Any] = (),

@@ -42,7 +42,7 @@ void LocalLevel::stack_on(NetworkLevel& network) {
     return;
   }
   on_gpu_.emplace(std::max<std::size_t>(bytes, 1), *gpu());
-  const bool stays = network.prepare_device(*gpu()) && network.dense_calls() == 0;
+  const bool stays = network.prepare_device(*gpu()) && !network.may_bypass_codec();
   view_.reserve(stays ? 0 : bytes, *gpu());
 }
 

@@ -95,7 +95,9 @@ NetworkLevel::NetworkLevel(Call& call, TensorState& state, Setup setup)
                 .dtype = setup_.shape.dtype},
                piggyback_.get()),
       mean_(1.0 / (exact() ? setup_.ranks.size() : setup_.ranks.team.size)) {
-  if (exact()) setup_.dense_calls = 0;
+  if (!exact()) return;
+  setup_.dense_calls = 0;
+  setup_.sums_exactly = false;
 }
 
 NetworkLevel::~NetworkLevel() = default;
@@ -139,7 +141,9 @@ Task NetworkLevel::all_reduce(SumRequest request, CallHeader header) {
     co_return;
   }
   co_await sum.run(call_, data, mean, context);
-  if (&sum != sum_.get() && ++state_.progress.dense >= setup_.dense_calls) uncompressed_.reset();
+  if (&sum != sum_.get() && ++state_.progress.dense >= setup_.dense_calls &&
+      !(setup_.sums_exactly && header.op != Op::mean_of_models))
+    uncompressed_.reset();
 }
 
 bool NetworkLevel::sums_at_once() const noexcept {
@@ -185,7 +189,8 @@ void NetworkLevel::follow_headers(const CallHeader& mine) {
 }
 
 Summation& NetworkLevel::next_sum(Op op) {
-  if (state_.progress.dense >= setup_.dense_calls && op != Op::mean_of_models) return *sum_;
+  const bool is_for_codec = op == Op::mean_of_changes || (op != Op::mean_of_models && !setup_.sums_exactly);
+  if (state_.progress.dense >= setup_.dense_calls && is_for_codec) return *sum_;
   if (!uncompressed_) uncompressed_ = make_summation({setup_.ranks, setup_.board, setup_.shape});
   return *uncompressed_;
 }
@@ -324,7 +329,7 @@ void NetworkLevel::try_device_again() {
 }
 
 std::optional<DeviceData> NetworkLevel::look_on_device(const std::byte* data, const DeviceAllocation& place) {
-  if (state_.progress.dense < setup_.dense_calls || !prepare_device(place)) return std::nullopt;
+  if (setup_.sums_exactly || state_.progress.dense < setup_.dense_calls || !prepare_device(place)) return std::nullopt;
   try {
     return DeviceData{device_sum_->can_take(data)};
   } catch (const Error& error) {

@@ -39,6 +39,7 @@ class NetworkLevel {
     RandomStreams random;
     UnregisteredCalls* unregistered = nullptr;  ///< Null for a registered tensor.
     std::uint32_t dense_calls = 0;              ///< So many all-reduces go uncompressed before a lossy codec begins.
+    bool sums_exactly = false;                  ///< See PlanSpec.
     std::string_view codec{};                   ///< See SumParts.
     Algorithm algorithm = Algorithm::pipeline;
 
@@ -73,6 +74,7 @@ class NetworkLevel {
   void mirror_residual();
 
   [[nodiscard]] bool exact() const noexcept { return sum_->exact(); }
+  [[nodiscard]] bool may_bypass_codec() const noexcept { return setup_.dense_calls > 0 || setup_.sums_exactly; }
   [[nodiscard]] std::uint32_t dense_calls() const noexcept { return setup_.dense_calls; }
   [[nodiscard]] MemorySum* in_memory() noexcept { return sum_->in_memory(); }
   [[nodiscard]] HeaderExchange& headers() noexcept { return headers_; }

@@ -14,10 +14,10 @@ namespace gossamer::test::idle_keys_test {
 namespace {
 
 /// Of a communicator from goss_comm_create.
-std::string warnings_after(const std::string& config, const std::vector<Use>& uses) {
+std::string warnings_after(const std::string& config, const std::vector<Use>& uses, LogLevel level = LogLevel::info) {
   const WarningsFile warnings;
   {
-    IdleKeys keys(Config::parse(config), false, Log(0, LogLevel::warn, warnings.file.get()));
+    IdleKeys keys(Config::parse(config), false, Log(0, level, warnings.file.get()));
     for (const Use use : uses) keys.note(use);
   }
   return warnings.text();
@@ -35,8 +35,6 @@ std::vector<IdleCase> idle_cases() {
   using enum Use;
   return {{"every=8", "", {all_reduce}, "", {all_reduce, mix}},
           {"every=8", "", {push}, "", {mix}},
-          {"every=8", "mixing=pairwise", {}, "mixing=mean", {mix}},
-          {"outer=nesterov", "mixing=pairwise", {}, "mixing=mean", {mix}},
           {"outer=slowmo", "", {all_reduce}, "", {mix}},
           {"outer=iso", "mixing=mean", {mix}, "mixing=mean", {mix, shapes}},
           {"every_from=5", "", {mix}, "every=2", {mix}},
@@ -92,9 +90,15 @@ TEST_CASE("a key is named once where it has no effect, and never where it has on
   CHECK(warnings_after("bootstrap=tcp", {}).find("bootstrap=tcp has no effect") != std::string::npos);
 }
 
+TEST_CASE("a harmless key is not even a warning") {
+  const std::string harmless = "seed=7 nonfinite=spread granularity=bundle codec=int8 min_compress=0 patience=2";
+  CHECK(warnings_after(harmless, {Use::push}, LogLevel::warn) == "");
+  CHECK(warnings_after("every=8", {Use::push}, LogLevel::warn) != "");
+}
+
 TEST_CASE("every key has a case, or is known to have an effect wherever hosts and data allow one") {
-  std::set<std::string> keys = {"bootstrap", "device",  "log",   "node",      "progress", "secret_file",
-                                "threads",   "timeout", "trace", "transport", "report",   "max_norm_ratio"};
+  std::set<std::string> keys = {"purpose", "bootstrap", "device", "log",       "node",   "progress",      "secret_file",
+                                "threads", "timeout",   "trace",  "transport", "report", "max_norm_ratio"};
   for (const IdleCase& each : idle_cases()) keys.insert(each.setting.substr(0, each.setting.find('=')));
   for (const Key& key : config_keys()) CHECK_MESSAGE(keys.contains(std::string(key.name)), key.name);
 }
@@ -157,7 +161,7 @@ std::pair<std::vector<std::vector<float>>, std::string> seeded_program(const std
 }
 
 void check_seed(const std::string& config, bool mixes) {
-  const auto [values, said] = seeded_program(config + " seed=7", mixes);
+  const auto [values, said] = seeded_program(config + " seed=7 log=info", mixes);
   const bool is_named = said.find("seed=7 has no effect") != std::string::npos;
   CHECK_MESSAGE(is_named == (values == seeded_program(config, mixes).first), config);
 }

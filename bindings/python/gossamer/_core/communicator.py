@@ -540,6 +540,13 @@ class Comm(Closing):
         """A newcomer has the rank -1, and makes such calls alone."""
         return max(self.rank, 0)
 
+    def mix_dropped(self) -> bool:
+        """Whether an outer step has left this rank out since the last time that it asked, because its model had blown
+        up. Clear the optimiser's momentum then."""
+        dropped = ctypes.c_int()
+        self._check(library.goss_mix_dropped(self._handle, ctypes.byref(dropped)))
+        return bool(dropped.value)
+
     def _steps_until_due(self, made: int) -> int:
         """After `made` local steps: how many more end with a mix that is due. See goss_mix_schedule."""
         steps = ctypes.c_uint64()

@@ -48,20 +48,3 @@ def final_word(key: str, value: str) -> str:
 def with_defaults(config: str, **defaults: str) -> str:
     """The configuration, with these values for the keys that it does not name."""
     return " ".join([config, *(f"{key}={value}" for key, value in defaults.items() if not says(config, key))])
-
-
-def says_nothing_of_exchange(config: str) -> bool:
-    return not any(says(config, key) for key in ("every", "codec", "mixing"))
-
-
-def with_outer_defaults(config: str) -> str:
-    """The configuration of outer steps. Between neighbours a momentum could drive the ranks apart."""
-    if given(config, "mixing") in (None, "mean"):
-        return with_defaults(config, mixing="mean", outer="adaptive")
-    return with_defaults(config, outer="none")
-
-
-def with_gossip_defaults(config: str) -> str:
-    """The configuration of gossip after each step."""
-    text = encoded(config)
-    return read_value(lambda *room: library.goss_config_for_gossip(text, *room))

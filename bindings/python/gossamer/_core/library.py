@@ -36,7 +36,6 @@ goss_status goss_comm_set_step(goss_comm* comm, uint64_t step);
 goss_status goss_comm_describe(const goss_comm* comm, char* text, size_t capacity);
 goss_status goss_comm_config_value(const goss_comm* comm, const char* key, char* value, size_t capacity);
 goss_status goss_config_value(const char* config, const char* key, char* value, size_t capacity, int* is_set);
-goss_status goss_config_for_gossip(const char* config, char* text, size_t capacity);
 goss_status goss_comm_neighbours(const goss_comm* comm, uint64_t round, int* ranks, double* weights, int capacity,
                                  int* count, double* self_weight);
 goss_status goss_comm_spectral_gap(const goss_comm* comm, double* gap);
@@ -81,6 +80,7 @@ goss_status goss_imix(goss_tensor* tensor, void* data, goss_request** request);
 goss_status goss_mix_flush(goss_tensor* tensor);
 goss_status goss_mix_mean(goss_tensor* tensor, const void* model, void* mean);
 goss_status goss_mix_in_place(goss_tensor* tensor);
+goss_status goss_mix_dropped(goss_comm* comm, int* dropped);
 goss_status goss_mix_due(const goss_tensor* tensor, int* due);
 goss_status goss_mix_ranges(const goss_tensor* tensor, goss_range* read, goss_range* written, goss_range* corrected);
 goss_status goss_mix_steps(const goss_tensor* tensor, uint64_t* steps);

@@ -10,7 +10,6 @@ import warnings
 from typing import Optional
 
 from .communicator import Comm
-from .config import says_nothing_of_exchange
 from .groups import RANK_VARIABLES
 
 _FEW_RANKS = 4
@@ -44,15 +43,6 @@ def warn_of_idle_key(comm: Comm, key: str, why_not: str) -> None:
     """As the library does for the keys that it can judge."""
     if _speaks(comm) and comm.config_value("log") != "error":
         write_line(f"gossamer[{comm.rank}] warn: {key}={comm.config_value(key)} has no effect {why_not}\n")
-
-
-def warn_of_dropped_defaults(comm: Comm, config: str) -> None:
-    """`config` is what the program has given to an `Outer`. Programs rely on that text replacing the default."""
-    if says_nothing_of_exchange(config) and _speaks(comm) and comm.config_value("log") != "error":
-        write_line(
-            f"gossamer[{comm.rank}] warn: Outer sends the uncompressed model in every step, since its configuration "
-            'replaces the default "every=30 codec=int4". Add these two keys, or every=1 if that is what you want\n'
-        )
 
 
 def tell_of_checkpoint(comm: Comm, step: Optional[int], rank: int, host: str) -> None:

@@ -10,7 +10,7 @@ from typing import Any, cast
 import torch
 
 from .._checks.replicas import real, share_tensors
-from .._core.config import given, with_gossip_defaults
+from .._core.config import given, with_defaults
 from .._core.errors import Error, refuse
 from .._training.local_steps import LocalSteps
 from .._training.neighbours import is_survived
@@ -44,8 +44,8 @@ class Gossip(Outer):
     Args:
         module: The model, without DistributedDataParallel and FSDP2.
         optimizer: The module's optimiser, or a list of its optimisers. Each rank keeps its own moments.
-        config: Settings as text, such as `mixing=pairwise` (docs/configuration.md). Unless the text names these keys,
-            it gets `mixing=average`, or `mixing=choco` beside a codec, `outer=none`, and a suitable graph.
+        config: Settings as text, such as `mixing=pairwise` (docs/configuration.md). Keys that it does not name
+            get the defaults of gossip.
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
         local: The names of parameters, buffers and layers that stay each rank's own.
         keep: Further objects that a flush makes alike, such as a moving average of the weights.
@@ -69,7 +69,8 @@ class Gossip(Outer):
         for key, value in _WITHOUT_ROUNDS.items() if given(config, "mixing") == "pairwise" else ():
             if given(config, key) not in (None, value):
                 Rule.PAIRWISE_WITH_ROUNDS.refuse(key=key)
-        super().__init__(module, with_gossip_defaults(config), group, optimizer=optimizer, local=local, keep=keep)
+        config = with_defaults(config, purpose="gossip")
+        super().__init__(module, config, group, optimizer=optimizer, local=local, keep=keep)
 
     def consensus_distance(self) -> float:
         """Returns how far the ranks' trained parameters are from their mean: the root of the mean squared distance. All

@@ -11,7 +11,7 @@ from torch.nn.parallel import DistributedDataParallel
 from .._checks.replicas import is_sharded
 from .._core.closing import Closing
 from .._core.communicator import Stats, Step, as_weight
-from .._core.config import says, with_defaults, with_outer_defaults
+from .._core.config import says, with_defaults
 from .._core.errors import refuse
 from .._core.report import Report
 from .._core.states import StateDict
@@ -85,7 +85,7 @@ class Group(Closing):
         masters = MasterWeights(module, weights.optimisers)
         if masters.foreign_parameters():
             refuse("the optimiser trains parameters that the module has not, and that ranks would not average")
-        config = with_outer_defaults(config) if is_outer else with_defaults(config, nonfinite="spread")
+        config = with_defaults(config, purpose="outer") if is_outer else with_defaults(config, nonfinite="spread")
         device, config = device_of(module.parameters()), with_defaults(config, on_failure="shrink")
         self._solitude = SolitudeWatch(group, config, may_join=True)
         self.comm = comm_for(device, config, self._solitude.group)

@@ -11,10 +11,10 @@ import torch
 from .._checks.replicas import average_tensors
 from .._core.closing import Closing
 from .._core.communicator import Comm, Stats
-from .._core.config import final_word, with_outer_defaults
+from .._core.config import final_word, with_defaults
 from .._core.devices import on_device
 from .._core.errors import refuse
-from .._core.news import tell_of_own_checkpoint, warn_for_job, warn_of_dropped_defaults
+from .._core.news import tell_of_own_checkpoint, warn_for_job
 from .._core.report import Report
 from .._core.states import StateDict
 from .._training.local_steps import LocalSteps
@@ -80,9 +80,8 @@ class Outer(Closing):
 
     Args:
         module: The model. DistributedDataParallel or FSDP2 may join the ranks of an island.
-        config: Settings as text (docs/configuration.md). The text replaces the default, so name `every=` and `codec=`
-            in it. A text without `mixing=` and `outer=` gets `mixing=mean outer=adaptive`. Under another `mixing=` it
-            gets `outer=none`.
+        config: Settings as text (docs/configuration.md). Keys that it does not name get the defaults of outer
+            steps: `every=30`, `outer=adaptive` and `int4`.
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
         optimizer: The module's optimiser, or a list of its optimisers. Their master weights get the results of the
             exchanges, and their moments are cleared after a NaN. Without the argument `Outer` searches the process for
@@ -99,7 +98,7 @@ class Outer(Closing):
     def __init__(
         self,
         module: torch.nn.Module,
-        config: str = "every=30 codec=int4",
+        config: str = "",
         group: Any = None,
         *,
         optimizer: Optional[OneOrSeveral] = None,
@@ -118,9 +117,8 @@ class Outer(Closing):
         quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
         with self._on_device():
             self._solitude = SolitudeWatch(island.peers(group), config)
-            self.comm = Comm(with_outer_defaults(config) + quiet, self._solitude.group)
+            self.comm = Comm(with_defaults(config, purpose="outer") + quiet, self._solitude.group)
         if self._speaks_for_island():
-            warn_of_dropped_defaults(self.comm, config)
         if self.comm.size == 1:
             island.warn_if_only_one()
         if self._masters.foreign_parameters():

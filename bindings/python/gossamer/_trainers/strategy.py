@@ -188,7 +188,7 @@ class Outer(_Base):
 
     def __init__(
         self,
-        config: str = "every=30 codec=int4",
+        config: str = "",
         *,
         local: Sequence[str] = (),
         keep: Sequence[Any] = (),

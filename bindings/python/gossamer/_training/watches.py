@@ -30,13 +30,14 @@ class NonFiniteWatch:
             warn_of_idle_key(comm, "nonfinite", "on outer steps and gossip, which heal a rank that has NaN or Inf")
 
     def check(self) -> bool:
-        """Returns whether the weights are finite. Otherwise clears the optimiser's moments."""
-        if self._weights.are_finite():
-            self._in_a_row = 0
+        """Returns whether the weights are sound. Otherwise clears the optimiser's moments. After an exchange that has
+        left this rank out, its moments have blown up, too, and have spoilt its steps since then."""
+        was_dropped, is_finite = self._comm.mix_dropped(), self._weights.are_finite()
+        self._in_a_row = 0 if is_finite else self._in_a_row + 1
+        self._in_all += not is_finite
+        if is_finite and not was_dropped:
             return True
         self.needs_healing = True
-        self._in_a_row += 1
-        self._in_all += 1
         self._weights.clear_moments()
         return False
 

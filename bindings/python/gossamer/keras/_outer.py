@@ -11,9 +11,9 @@ import numpy
 
 from .._checks.replicas import checksum, gather_json
 from .._core.communicator import Comm
-from .._core.config import with_defaults, with_outer_defaults
+from .._core.config import with_defaults
 from .._core.groups import Group, or_alone
-from .._core.news import tell_of_own_checkpoint, warn_of_dropped_defaults
+from .._core.news import tell_of_own_checkpoint
 from .._core.states import StateDict, copy_of
 from .._training.local_steps import LocalSteps
 from .._training.outer_steps import outer_steps_for
@@ -182,13 +182,12 @@ class Outer(keras.callbacks.Callback):
         state: Has `comm`, `stats()` and `close()`, and the same `state_dict()` and `load_state_dict()` as the callback.
     """
 
-    def __init__(self, config: str = "every=30 codec=int4", group: Group = None) -> None:
+    def __init__(self, config: str = "", group: Group = None) -> None:
         super().__init__()
         if has_period(config):
             Rule.KERAS_WITH_PERIOD.refuse()
-        completed = with_outer_defaults(with_defaults(config, timeout=DEFAULTS["timeout"]))
+        completed = with_defaults(config, purpose="outer", timeout=DEFAULTS["timeout"])
         self.state = _OuterState(Comm(completed, or_alone(group, completed)))
-        warn_of_dropped_defaults(self.state.comm, config)
         self._weights: Optional[_ModelWeights] = None
 
     def on_train_begin(self, logs: Any = None) -> None:

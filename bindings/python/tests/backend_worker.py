@@ -23,6 +23,14 @@ def check(name, tensor, expected):
     found[name] = bool((tensor == expected).all())
 
 
+def in_backward(call):
+    """Only there the backend compresses."""
+    results, leaf = [], torch.ones(1, requires_grad=True)
+    leaf.register_hook(lambda _: results.append(call()))
+    leaf.backward(torch.ones(1))
+    return results[0]
+
+
 total = size * (size + 1) // 2
 for name, dtype in (("float32", torch.float32), ("float64", torch.float64), ("bfloat16", torch.bfloat16)):
     tensor = torch.full((5, 7), rank + 1.0, dtype=dtype)
@@ -125,7 +133,7 @@ for dtype, op, wanted in (
     (torch.int32, dist.ReduceOp.MIN, 1),
 ):
     exact = torch.arange(50000, dtype=dtype) * (rank + 1)
-    dist.all_reduce(exact, op, compressed)
+    in_backward(lambda: dist.all_reduce(exact, op, compressed))  # noqa: B023
     check(f"{dtype} under a codec", exact, torch.arange(50000) * wanted)
 
 
@@ -139,10 +147,10 @@ with mock.patch.dict(os.environ, GOSSAMER_CODEC="int8", GOSSAMER_NODE="off"):
 everybodys = torch.randint(-999, 999, (size, 6 << 12), generator=torch.Generator().manual_seed(1)).float()
 mine, sums = everybodys[rank], everybodys.sum(0)
 first, second = mine.clone(), mine.clone()
-dist.all_reduce_coalesced([first, second], group=lossy)
+in_backward(lambda: dist.all_reduce_coalesced([first, second], group=lossy))
 found["coalesced sums are compressed"] = is_compressed(first, sums) and is_compressed(second, sums)
 reduced = mine.clone()
-dist.reduce(reduced, 1, group=lossy)
+in_backward(lambda: dist.reduce(reduced, 1, group=lossy))
 found["reduce is compressed"] = is_compressed(reduced, sums) if rank == 1 else torch.equal(reduced, mine)
 twice = torch.full((4, 4), rank + 1.0)
 dist.all_reduce_coalesced([twice, twice.t()[:2]])
@@ -157,7 +165,9 @@ if hasattr(dist, "DeviceMesh"):
         mesh = dist.DeviceMesh.from_group(of_group, "cpu")
         return DTensor.from_local(local.clone(), mesh, [Partial(op)]).redistribute(mesh, [Shard(0)]).to_local()
 
-    found["a DTensor's sums are compressed"] = is_compressed(scattered(mine, lossy), sums.chunk(size)[rank])
+    gradients = in_backward(lambda: scattered(mine, lossy))
+    found["a DTensor's gradients are compressed"] = is_compressed(gradients, sums.chunk(size)[rank])
+    check("a DTensor's other sums", scattered(mine, lossy), sums.chunk(size)[rank])
     check("a DTensor's uneven shards", scattered(mine[:7], dist.group.WORLD), sums[:7].chunk(size)[rank])
     maxima = torch.empty(len(mine) // size)
     scatter(maxima, mine.clone(), dist.ReduceOp.MAX, gloo)

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import array
 import math
-import os
 from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any, Callable, Optional
@@ -13,7 +13,9 @@ import torch
 from .._core.communicator import Comm, can_reduce, codec_for
 from .._core.errors import Error, Status, TimeoutError, refuse
 from .._core.process_groups import Blobs
+from .._core.requests import Request
 from .._training.shard_pool import ShardPool
+from .buckets import is_in_backward
 from .finisher import Finisher, ends_within
 
 c10d: Any = torch._C._distributed_c10d  # its names differ between versions
@@ -21,6 +23,9 @@ c10d: Any = torch._C._distributed_c10d  # its names differ between versions
 _FLOATS = (torch.float32, torch.float64, torch.float16, torch.bfloat16)
 _INTEGERS = (torch.uint8, torch.int8, torch.int16, torch.int32, torch.int64)
 _OPS = {"sum": c10d.ReduceOp.SUM, "mean": c10d.ReduceOp.AVG, "min": c10d.ReduceOp.MIN, "max": c10d.ReduceOp.MAX}
+# Sums of up to so many elements are exact. They gain little from a codec, and the statistics that SyncBatchNorm sums in
+# a backward pass are among them: two for each channel.
+_MAX_ALWAYS_EXACT = 8192
 
 
 def _takes_backends_of_python() -> bool:
@@ -86,7 +91,7 @@ class _Work(c10d.Work):  # type: ignore[misc]
 
 
 class _Sums:
-    """Reductions in host memory go by a communicator. GOSSAMER_CODEC compresses the sums and means of floats."""
+    """Reductions in host memory go by a communicator. GOSSAMER_CODEC compresses the sums and means of gradients."""
 
     _gloo: Any
     _works: set[_Work]
@@ -98,7 +103,8 @@ class _Sums:
         group = self._gloo.rank(), self._gloo.size(), Blobs(self._gloo).allgather_alike
         self._comm = Comm(f"timeout={min(timeout.total_seconds(), 1e6)} nonfinite=pass device=host", group)
         self._timeout = self._timeout_of_comm = timeout
-        self._codec = os.environ.get("GOSSAMER_CODEC", "identity")
+        self._codec = self._comm.config_value("codec")
+        self._starter = None if self._codec == "identity" else Finisher()
         self._finisher = Finisher()
         self._shards = ShardPool(self._comm)
 
@@ -107,6 +113,24 @@ class _Sums:
             _Sums.shutdown(self)
             self._connect(self._timeout)
         self.taken += 1
+
+    def _start(self, start: Callable[[str], Any], may_compress: bool) -> Callable[[], Any]:
+        """Calls start(codec) in the order of the program's calls. Returns a function that waits for its result.
+
+        A call is of gradients if all ranks make it in a backward pass. A rank that waits in DDP's join() does not, so
+        the ranks vote. A thread of its own waits for the votes, while the program and the earlier sums go on.
+        """
+        if self._starter is None:
+            started = start("identity")
+            return lambda: started
+        # Gradients are enabled in a forward pass that a backward pass recomputes.
+        votes = array.array("i", [is_in_backward() and not torch.is_grad_enabled()])
+
+        def after_vote() -> Any:
+            is_lossy = may_compress and self._comm.iallreduce(votes, "min", codec="identity").wait()[0]
+            return start(self._codec if is_lossy else "identity")
+
+        return self._starter.future(after_vote).wait
 
     def set_timeout(self, timeout: timedelta) -> None:
         """A communicator keeps its timeout, so the next all-reduce makes a new one, together with the other ranks."""
@@ -147,13 +171,19 @@ class _Sums:
     def _reduce_into(self, tensors: Any, arrays: list[torch.Tensor], op: str, writes: bool = True) -> _Work:
         """arrays: for each tensor its own memory, or a contiguous copy."""
         self._take_call()
-        requests = [self._comm.iallreduce(each, op, codec=codec_for(each.dtype, op, self._codec)) for each in arrays]
+        lossy = [_is_large(each) and codec_for(each.dtype, op, self._codec) != "identity" for each in arrays]
+
+        def start(codec: str) -> list[Request]:
+            codecs = [codec if may_be_lossy else "identity" for may_be_lossy in lossy]
+            return [self._comm.iallreduce(each, op, codec=its) for each, its in zip(arrays, codecs)]
+
+        requests = self._start(start, any(lossy))
 
         def end() -> Any:
-            for tensor, array, request in zip(tensors, arrays, requests):
+            for tensor, result, request in zip(tensors, arrays, requests()):
                 request.wait()
-                if writes and array.data_ptr() != tensor.data_ptr():
-                    _write(tensor, array)
+                if writes and result.data_ptr() != tensor.data_ptr():
+                    _write(tensor, result)
             return tensors
 
         return _Work(self._finisher.future(end), self._works)
@@ -194,10 +224,11 @@ class _Sums:
     def _scatter(self, output: torch.Tensor, data: torch.Tensor, rows: list[int], op: str) -> _Work:
         self._take_call()
         shard = _apart(output.detach().contiguous(), data, sum(rows[: self._comm.rank]))
+        codec = self._start(lambda chosen: chosen, _is_large(data))
 
         def make() -> torch.Tensor:
             try:
-                return self._shards.take(data, rows, self._codec).reduce_scatter(data, shard, op)
+                return self._shards.take(data, rows, codec()).reduce_scatter(data, shard, op)
             except Error as error:
                 if error.status != Status.NUMERIC:
                     raise
@@ -279,6 +310,8 @@ class _Sums:
 
     def shutdown(self) -> None:
         self._finisher.close()
+        if self._starter is not None:
+            self._starter.close()
         self._comm.close()
 
     def getBackendName(self) -> str:
@@ -374,6 +407,10 @@ def _is_on_host(tensor: torch.Tensor) -> bool:
 
 def _can_reduce(tensor: torch.Tensor, op: str) -> bool:
     return _is_on_host(tensor) and can_reduce(tensor.dtype, op)
+
+
+def _is_large(tensor: torch.Tensor) -> bool:
+    return tensor.numel() > _MAX_ALWAYS_EXACT
 
 
 def _copy_of(tensor: torch.Tensor) -> torch.Tensor:

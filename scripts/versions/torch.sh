@@ -7,12 +7,12 @@
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 versions=(2.0.1 newest)
-tests=(tests.test_{torch,members,training,weights,scripts,outer_scripts,outer_memory,gossip})
+tests=(tests.test_{torch,ddp,members,training,weights,scripts,outer_scripts,outer_memory,gossip})
 case ${1:-} in
   quick)
     versions=(newest)
     tests=(tests.test_torch.{Parameters,States,OuterSteps,Backend,Reconfigure} # with one training only
-      tests.test_scripts tests.test_weights.States
+      tests.test_ddp tests.test_scripts tests.test_weights.States
       tests.test_members.Groups.test_a_newcomer_has_the_model_the_moments_and_the_schedule)
     ;;
   "") ;;

@@ -11,9 +11,11 @@ Importing this module also makes torch.distributed.init_process_group("gossamer"
 """
 
 # No annotations from __future__: DistributedDataParallel reads those of `hook`.
+import array
 import contextlib
 import math
-from collections.abc import Mapping
+import weakref
+from collections.abc import Collection, Mapping
 from typing import Any, Callable, NoReturn, Optional
 
 import torch
@@ -29,8 +31,17 @@ from ._core.config import with_defaults
 from ._core.devices import current_stream
 from ._core.errors import ArgumentError, Error, Status, refuse
 from ._core.report import Report
+from ._core.requests import Request
 from ._core.states import StateDict
-from ._torch.buckets import BackwardErrors, gradients, is_in_backward, real_form
+from ._torch.buckets import (
+    BackwardErrors,
+    LoneBucket,
+    counts_only_active_ranks,
+    gradients,
+    is_in_backward,
+    real_form,
+    wrappers_of,
+)
 from ._torch.ctrl_c import heeding_ctrl_c
 from ._torch.finisher import Finisher, result_of
 from ._torch.gossip import Gossip
@@ -40,6 +51,7 @@ from ._torch.outer import Outer
 from ._torch.placement import comm_for, device_of, make_room
 from ._torch.sharded import ShardedState
 from ._torch.states import tensor_room
+from ._training.rules import expect_keys_of_gradients
 from ._training.tensors import SMALL, codecs_by_name, register
 
 __all__ = ["Gossip", "Group", "Outer", "ShardedState", "State", "ddp_class", "hook"]
@@ -85,6 +97,7 @@ class State(Closing):
         codecs: Optional[Mapping[str, str]] = None,
         weighted: bool = False,
     ) -> None:
+        expect_keys_of_gradients(config)
         config = with_defaults(config, nonfinite="spread")
         # Kept, since buckets say by the parameters' ids which gradients they hold.
         self._parameters = {name: each for name, each in module.named_parameters() if each.requires_grad}
@@ -100,12 +113,16 @@ class State(Closing):
         small = {name: "identity" for name in self._parameters if name not in large}
         self._small_tensors = self._register(small) if weighted else {}
         self._is_weighted = weighted
-        self._weight: Optional[float] = None  # for the next backward pass that averages
+        self._next_weight: Optional[float] = None  # for the next backward pass that averages
+        self._weight: Optional[float] = None  # of this pass
         self.total_weight: Optional[float] = None
         self._finisher = Finisher()
         self._errors = BackwardErrors()
         self._module = module
+        self._wrappers: weakref.WeakSet[Any] = weakref.WeakSet()
+        self._active_ranks: Optional[Request] = None  # counts them for this pass, if join() asks for that
         self._averaged: set[int] = set()  # the ids of the parameters in this backward pass's buckets so far
+        self._has_pass_ended = True
         self._passes = 0
 
     def set_weight(self, weight: float) -> None:
@@ -113,7 +130,8 @@ class State(Closing):
         outside of `no_sync()`. The gradients of a rank with weight 0 do not count, and may be NaN."""
         if not self._is_weighted:
             refuse(f"set_weight() got the weight {weight}: make the State with weighted=True on all ranks")
-        self._weight = as_weight(weight)
+        self._next_weight = as_weight(weight)
+        self._has_pass_ended = True
 
     def state_dict(self) -> dict[str, Any]:
         """Returns what the codecs remember on this rank, for a checkpoint. Each rank saves its own state."""
@@ -148,27 +166,47 @@ class State(Closing):
         forms = {name: (View(0, *real_form(self._parameters[name])), codec) for name, codec in codecs.items()}
         return {id(self._parameters[name]): tensor for name, tensor in register(self.comm, forms).items()}
 
-    def _find_mistake(self) -> Optional[Error]:
-        """DistributedDataParallel relies on what nothing else checks: that it knows all parameters, and that all ranks
-        change them alike."""
-        averaged, self._averaged = self._averaged, set()
-        parameters = {name: each for name, each in self._module.named_parameters() if each.requires_grad}
-        own = getattr(self._module, "_ddp_params_and_buffers_to_ignore", ())
-        for name, parameter in parameters.items():
-            if id(parameter) not in averaged and parameter is not self._parameters.get(name) and name not in own:
-                return _stale(f"'{name}' was unfrozen, added or replaced, and its gradient is not averaged")
+    def _begin_pass(self, device: torch.device) -> Optional[Error]:
+        """All ranks have a first bucket, also those that wait in join(). The last one may be left out as unused.
+        Returns an error if the ranks' parameters differ."""
+        if self._passes == 0:
+            make_room(device)
+            self._wrappers.update(wrappers_of(self._module, self))
         self._passes += 1
-        if is_check_due(self._passes - 1):
-            alike = {name: each for name, each in parameters.items() if id(each) in averaged}
-            with heeding_ctrl_c():
-                drifts = find_drift(self.comm, alike if is_in_backward() else None)
-            for sentence in drifts.values():
-                return Error(
-                    Status.MISMATCH,
-                    f"{sentence}, and averaged gradients never bring them together. Load checkpoints on all ranks, and "
-                    "give all ranks the same optimiser and learning rate",
-                )
+        self._averaged = set()
+        self._weight, self._next_weight = self._next_weight, None
+        self._active_ranks = None
+        if not self._is_weighted and any(map(counts_only_active_ranks, self._wrappers)):
+            self._active_ranks = self.comm.iallreduce(array.array("i", [is_in_backward()]), codec="identity")
+        if not is_check_due(self._passes - 1):
+            return None
+        alike = {name: each for name, each in self._parameters.items() if name not in self._ranks_own()}
+        with heeding_ctrl_c():
+            drifts = find_drift(self.comm, alike if is_in_backward() else None)
+        for sentence in drifts.values():
+            return Error(
+                Status.MISMATCH,
+                f"{sentence}, and averaged gradients never bring them together. Load checkpoints on all ranks, and "
+                "give all ranks the same optimiser and learning rate",
+            )
         return None
+
+    def _ranks_own(self) -> Collection[str]:
+        return getattr(self._module, "_ddp_params_and_buffers_to_ignore", ())
+
+    def _expect_all_averaged(self) -> None:
+        """DistributedDataParallel relies on knowing all parameters, and nothing else checks that."""
+        for name, parameter in self._module.named_parameters():
+            is_known = id(parameter) in self._averaged or parameter is self._parameters.get(name)
+            if parameter.requires_grad and not is_known and name not in self._ranks_own():
+                raise _stale(f"'{name}' was unfrozen, added or replaced, and its gradient is not averaged")
+
+    def _average_now(self, gradient: torch.Tensor, parameter: torch.Tensor) -> torch.futures.Future:
+        """DistributedDataParallel's reducer in Python waits for no future, and expects the mean in the gradient."""
+        bucket: Any = LoneBucket(gradient, parameter)
+        ended = self._start(bucket)
+        gradient.detach().copy_(result_of(ended))
+        return ended
 
     def _start(self, bucket: dist.GradBucket) -> torch.futures.Future:
         buffer = bucket.buffer()
@@ -176,11 +214,13 @@ class State(Closing):
             refuse("sparse gradients cannot be averaged by the hook: use Embedding(sparse=False)")
         if buffer.is_cuda and torch.cuda.is_current_stream_capturing():
             refuse("a CUDA graph cannot contain the hook's all-reduces: capture the module, and wrap it afterwards")
-        if self._passes == 0 and not self._averaged:
-            make_room(buffer.device)
         parts = gradients(bucket)
-        self._averaged.update(id(parameter) for parameter, _ in parts)
-        mistake = self._find_mistake() if bucket.is_last() else None
+        ids = {id(parameter) for parameter, _ in parts}
+        begins_pass = self._has_pass_ended or not ids.isdisjoint(self._averaged)
+        mistake = self._begin_pass(buffer.device) if begins_pass else None
+        self._averaged |= ids
+        self._has_pass_ended = bucket.is_last()
+        active_ranks = self._active_ranks
         named = {}
         small = []
         for parameter, gradient in parts:
@@ -196,12 +236,14 @@ class State(Closing):
                 mistake = _stale(f"the model has {[*names, 'parameters'][0]}, which the State has not")
         together = torch.cat([gradient.reshape(-1) for gradient in small]) if small else None
         if self._is_weighted:
-            wait = self._start_average(named, bucket.is_last())
+            wait = self._start_average(named)
         else:
             wait = self._start_means(named, small, together)
 
         def end() -> torch.Tensor:
             wait()
+            if active_ranks is not None:
+                buffer.detach().mul_(self.comm.size / active_ranks.wait()[0])
             if mistake is not None:
                 raise mistake  # only from here an error reaches backward() with its type
             return buffer
@@ -210,7 +252,7 @@ class State(Closing):
         if self._order is not None and self._order.must_wait_for(bucket):
             with contextlib.suppress(Exception):  # The end of the backward pass raises it.
                 result_of(ended)
-        return self._errors.watch(ended, bucket)
+        return self._errors.watch(ended, bucket, self._expect_all_averaged)
 
     def _start_means(
         self, named: Mapping[Tensor, torch.Tensor], small: list[torch.Tensor], together: Optional[torch.Tensor]
@@ -230,11 +272,9 @@ class State(Closing):
 
         return wait
 
-    def _start_average(self, named: Mapping[Tensor, torch.Tensor], is_last: bool) -> Callable[[], None]:
+    def _start_average(self, named: Mapping[Tensor, torch.Tensor]) -> Callable[[], None]:
         """Starts a bucket with this rank's weight. Returns a function that waits for the results."""
         weight = self._weight if is_in_backward() else 0  # A rank that waits in join() has no samples.
-        if is_last:
-            self._weight = None
         if not named:  # The State knows none of these parameters, and says so.
             return lambda: None
         # The library refuses NaN on all ranks, so that no rank waits for a rank that has forgotten its weight.
@@ -254,6 +294,8 @@ class State(Closing):
 def hook(state: State, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
     """The communication hook: pass it to `DistributedDataParallel.register_comm_hook`, with a `State`. It replaces the
     gradients by their mean over all ranks."""
+    if isinstance(bucket, tuple):
+        return torch.compiler.disable(state._average_now)(*bucket)
     return state._start(bucket)
 
 

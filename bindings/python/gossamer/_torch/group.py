@@ -15,7 +15,7 @@ from .._core.config import says, with_defaults
 from .._core.errors import refuse
 from .._core.report import Report
 from .._core.states import StateDict
-from .._training.rules import Rule
+from .._training.rules import Rule, expect_keys_of_gradients
 from .._training.watches import SolitudeWatch
 from .gradient_member import GradientMember
 from .islands import unwrapped
@@ -74,6 +74,8 @@ class Group(Closing):
         is_outer = says(config, "every")
         if is_outer and weighted:
             Rule.WEIGHTED_OUTER_STEPS.refuse()
+        if not is_outer:
+            expect_keys_of_gradients(config, survives=True)
         self._is_weighted = weighted
         module = unwrapped(module)
         if isinstance(module, DistributedDataParallel):

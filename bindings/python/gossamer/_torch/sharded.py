@@ -19,6 +19,7 @@ from .._core.errors import refuse
 from .._core.news import warn_for_job
 from .._core.states import NO_STATE, copy_of, is_state
 from .._training import migrate
+from .._training.rules import expect_keys_of_gradients
 from .._training.tensors import SMALL, Tensors, codecs_by_name
 from .buckets import is_in_backward
 from .late_sums import LateSums, factor_after_sum
@@ -88,6 +89,7 @@ class ShardedState(Tensors):
         *,
         codecs: Optional[Mapping[str, str]] = None,
     ) -> None:
+        expect_keys_of_gradients(config)
         units = _units_of(module)
         hosts = _hosts_of(units, group)
         for owner in units.values():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import os
 from typing import NoReturn
 
 from .._core.config import given
@@ -10,11 +11,27 @@ from .._core.errors import refuse
 
 _NO_PERIOD = "period= lets ranks leave out steps, but under {} all ranks make the same steps: leave period= out"
 
+#: The keys of outer steps and gossip, each with the value that also describes averaged gradients.
+_LIKE_GRADIENTS = {"every": "1", "period": "none", "outer": "none", "fragments": "1", "late": "0", "mixing": "mean"}
+
 
 class Rule(enum.Enum):
     """A rule has the class that refuses, a feature, the feature that does not go with the first, and the message.
     Words in braces stand for the user's values. tools/reference/specs_page.py reads the first three texts."""
 
+    GRADIENTS_WITH_LOCAL_STEPS = (
+        "torch.State",
+        "averaged gradients, also under ShardedState, Group and Keras",
+        "every=, period=, outer=, fragments=, late=, mixing=",
+        "{setting} is for outer steps or gossip, but here all ranks average their gradients in every step: leave the "
+        "key out, or take Outer, Gossip, or a Group with every=",
+    )
+    GRADIENTS_WITH_FAILURES = (
+        "torch.State",
+        "averaged gradients, also under ShardedState and Keras",
+        "on_failure=",
+        "{setting} cannot keep this training going when a rank dies: leave the key out, or take gossamer.torch.Group",
+    )
     HIDDEN_DDP = (
         "torch.Outer",
         "outer steps",
@@ -104,3 +121,12 @@ class Rule(enum.Enum):
 
 def has_period(config: str) -> bool:
     return given(config, "period") not in (None, "none")
+
+
+def expect_keys_of_gradients(config: str, *, survives: bool = False) -> None:
+    """Refuses keys that ask for what averaged gradients cannot do. A variable may be meant for another communicator."""
+    for key, harmless in {**_LIKE_GRADIENTS, **({} if survives else {"on_failure": "fail"})}.items():
+        value = given(config, key)
+        if value and value != harmless and f"GOSSAMER_{key.upper()}" not in os.environ:
+            rule = Rule.GRADIENTS_WITH_LOCAL_STEPS if key in _LIKE_GRADIENTS else Rule.GRADIENTS_WITH_FAILURES
+            rule.refuse(setting=f"{key}={value}")

@@ -20,6 +20,7 @@ from .._core.groups import Group
 from .._core.states import StateDict
 from .._training import migrate
 from .._training.means import Means, Review, form_of
+from .._training.rules import expect_keys_of_gradients
 from .._training.tensors import Tensors
 from ._loss_scale import scaled_on_demand
 
@@ -44,6 +45,7 @@ def average(optimizer: Any, config: str = "", group: Group = None) -> Any:
     nonfinite=spread.
     group: the ranks that average with each other, as for `gossamer.Comm`. None: all ranks.
     """
+    expect_keys_of_gradients(config)
     result = averaged(optimizer, lambda _: roll_call_on(Comm(with_defaults(config, **DEFAULTS), group)))
     state_of(result)._connected()
     return result

@@ -45,6 +45,9 @@ _Base: Any = c10d.Backend if _takes_backends_of_python() else c10d.ProcessGroup
 class _Work(c10d.Work):  # type: ignore[misc]
     """What a call returns. Unlike PyTorch's own work over a future, this one raises the future's error."""
 
+    # Under join() DDP counts the active ranks by a sum of one number, and reads the result in C++ after its wait.
+    _last_of_one_number: Optional[_Work] = None
+
     def __init__(self, future: torch.futures.Future[Any], kept: set[_Work]) -> None:
         super().__init__()
         self._future = future
@@ -59,7 +62,8 @@ class _Work(c10d.Work):  # type: ignore[misc]
             text = f"the collective has not ended within {timeout.total_seconds():g} s, and goes on"
             raise TimeoutError(Status.TIMEOUT, text)
         self._kept.discard(self)
-        self._future.wait()
+        if [tensor.numel() for tensor in self._future.wait()] == [1]:
+            _Work._last_of_one_number = self
         return True
 
     def is_completed(self) -> bool:

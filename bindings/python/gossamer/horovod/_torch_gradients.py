@@ -14,7 +14,6 @@ from .._checks.call_order import first_disagreement
 from .._checks.replicas import EVERY_STEPS, difference, real, torch_checksums
 from .._core.arrays import View
 from .._core.errors import refuse
-from .._core.news import warn_for_job
 from .._core.requests import Request
 from .._torch.buckets import real_form
 from .._torch.small import reduce_together
@@ -67,7 +66,6 @@ class Gradients(Tensors):
         self._sent: dict[Any, _Sent] = {}
         self._sparse_dims: dict[Any, int] = {}  # of the parameters that have had sparse gradients
         self._exchanges = 0
-        self._has_warned = False
         self._are_averaged = False  # no gradient has come since the last exchange
         if self.comm.size > 1:
             self._register(self._trained())
@@ -105,7 +103,7 @@ class Gradients(Tensors):
         for parameter, result in results.items():
             _store(parameter, result)
         self._are_averaged = True
-        self._warn_of_other_weights(notes)
+        _expect_same_weights(notes)
 
     def _trained(self) -> list[Any]:
         """A script may add, freeze or unfreeze parameters at any time. The order is that of the names, since the order
@@ -118,7 +116,7 @@ class Gradients(Tensors):
 
     def _compared(self) -> list[Any]:
         """The parameters whose checksums travel in this step. Trained ones of other optimisers may be a rank's own."""
-        if self._has_warned or self._exchanges % EVERY_STEPS != 0:
+        if self._exchanges % EVERY_STEPS != 0:
             return []
         held = {parameter for group in self._optimizer.param_groups for parameter in group["params"]}
         return [parameter for parameter in self._names if parameter in held or not parameter.requires_grad]
@@ -154,17 +152,6 @@ class Gradients(Tensors):
                 self._sparse_dims.setdefault(parameter, 1)
         sparse = [each for each in trained if each in self._sparse_dims and self._names[each] in not_dense]
         return {parameter: self._sparse_dims[parameter] for parameter in sparse}
-
-    def _warn_of_other_weights(self, notes: Sequence[Any]) -> None:
-        names = [name for name in notes[0]["checksums"] if all(name in note["checksums"] for note in notes)]
-        found = difference(names, [[each for name in names for each in note["checksums"][name]] for note in notes])
-        if found:
-            self._has_warned = True
-            warn_for_job(
-                self.comm,
-                f"{found}, and averaged gradients never bring them together: call "
-                "hvd.broadcast_parameters(model.state_dict(), root_rank=0), and give all ranks the same learning rate",
-            )
 
     def _register(self, trained: Sequence[Any]) -> None:
         """Collective if a parameter is new or has been cast."""
@@ -206,6 +193,16 @@ def _expect_unchanged(notes: Sequence[Any]) -> None:
                 f"the gradient of '{note['changed'][0]}' was changed while it was averaged, on rank {rank}: after "
                 "backward() call optimizer.synchronize(), before you clip, unscale or zero gradients"
             )
+
+
+def _expect_same_weights(notes: Sequence[Any]) -> None:
+    names = [name for name in notes[0]["checksums"] if all(name in note["checksums"] for note in notes)]
+    found = difference(names, [[each for name in names for each in note["checksums"][name]] for note in notes])
+    if found:
+        refuse(
+            f"{found}, and averaged gradients never bring them together: call "
+            "hvd.broadcast_parameters(model.state_dict(), root_rank=0), and give all ranks the same learning rate"
+        )
 
 
 def _form_of(parameter: Any) -> View:

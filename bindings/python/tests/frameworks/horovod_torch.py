@@ -429,7 +429,7 @@ class Optimizer(unittest.TestCase):
         optimizer = self.make(model)
         optimizer.step()
         model[1].data[-2:] += torch.tensor([0.5, -0.5]) * (RANK == 1)
-        with self.assertWarnsRegex(UserWarning, r"ranks \[1\] have other weights than rank 0, first in '1'"):
+        with self.assertRaisesRegex(ValueError, r"ranks \[1\] have other weights than rank 0, first in '1'"):
             for _ in range(100):
                 optimizer.step()
 
@@ -458,13 +458,11 @@ class Optimizer(unittest.TestCase):
         hvd.broadcast_parameters(model.state_dict(), root_rank=0)
         hvd.broadcast_optimizer_state(optimizer, root_rank=0)
         first = loss_of(model, 0, range(20)).item()
-        with warnings.catch_warnings():
-            warnings.filterwarnings("error", "ranks")
-            for step in range(60):
-                optimizer.zero_grad()
-                loss_of(model, step).backward()
-                optimizer.step()
-                scheduler.step()
+        for step in range(60):
+            optimizer.zero_grad()
+            loss_of(model, step).backward()
+            optimizer.step()
+            scheduler.step()
         self.assertLess(loss_of(model, 0, range(20)).item(), first / 4)
         self.assertTrue(same_on_all(model.parameters()))
         self.assertLess(3 * optimizer.gossamer.stats().bytes_sent, optimizer.gossamer.stats().dense_bytes * (SIZE - 1))
@@ -509,7 +507,7 @@ class Optimizer(unittest.TestCase):
         with self.assertRaisesRegex(ValueError, "lacks 3"):
             hvd.DistributedOptimizer(torch.optim.SGD(model.parameters(), lr=1), model[1].named_parameters())
         loss_of(model, 0).backward()
-        with self.assertWarnsRegex(UserWarning, "other weights.*broadcast_parameters"):
+        with self.assertRaisesRegex(ValueError, "other weights.*broadcast_parameters"):
             optimizer.step()
         loss_of(model, 0).backward()
         nn.utils.clip_grad_norm_(model.parameters(), 0.01)

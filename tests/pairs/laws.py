@@ -147,6 +147,8 @@ class Trial:
             return None  # The bits of any two runs may differ.
         if key == "seed" and job["codec"] in features.OWN_CODECS:
             return None  # The library cannot know that these codecs draw no random numbers.
+        if key == "nonfinite" and job.matches("call=Outer|Gossip|OuterGroup"):
+            return None  # These classes heal a rank that has NaN, so the key is harmless.
         if not isinstance(kind, features.Carries):
             job = self._quick_twin(on_failure=job["on_failure"])
         spreads_by_chance = runs.waits_for_nobody(job)

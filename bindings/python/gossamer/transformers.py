@@ -101,8 +101,7 @@ class Outer(TrainerCallback):
         can_be_stopped = bool(self._managers_of_sigterm())
         self._training = training = Training(self.outer, self._causes_of_collectives, can_be_stopped=can_be_stopped)
         if args.world_size < self.outer.comm.size:
-            text = "gossamer: Trainer knows of no other ranks, and gives all the same data. On CPUs set use_cpu=True"
-            warn_for_job(self.outer.comm, text, RuntimeWarning, 2)
+            refuse("Trainer knows of no other ranks, and would give all the same data. On CPUs set use_cpu=True")
         if state.global_step > 0:
             is_named = not isinstance(self._resumed_from, bool) and self._resumed_from is not None
             self._resume(training, Path(self._resumed_from) if is_named else _checkpoint_of(args, state))

@@ -125,13 +125,29 @@ def resumes_in_the_middle_of_an_exchange():
     return same_on_all_ranks(first) and torch.equal(values(first), values(second))
 
 
-def warns_of_ddp():
+def goes_on_with(outer: str) -> bool:
+    first, second = module(odd=True), module(odd=True)
+    former = gossamer.torch.Outer(first, f"every=3 codec=int4 outer={outer}")
+    with former, gossamer.torch.Outer(second, "every=3 codec=int4") as present:
+        train(first, former, range(7))
+        second.load_state_dict(first.state_dict())
+        present.load_state_dict(former.state_dict())
+        train(first, former, range(7, 13))
+        train(second, present, range(7, 13))
+    return torch.equal(values(first), values(second))
+
+
+def goes_on_with_the_former_default():
+    return all([goes_on_with("nesterov:rate=1,momentum=0.75"), goes_on_with("iso")])
+
+
+def takes_one_island():
     with warnings.catch_warnings(record=True) as said:
         gossamer.torch.Outer(torch.nn.parallel.DistributedDataParallel(module())).close()
-    return any("without the wrapper" in str(each.message) for each in said) == (dist.get_rank() == 0)
+    return not any("gossamer" in str(each.message) for each in said)
 
 
-CHECKS = follows_the_formulas, resumes_in_the_middle_of_an_exchange, warns_of_ddp
+CHECKS = follows_the_formulas, resumes_in_the_middle_of_an_exchange, goes_on_with_the_former_default, takes_one_island
 print(json.dumps({check.__name__: check() for check in CHECKS}))
 dist.barrier()
 dist.destroy_process_group()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ctypes
 import unittest
-import warnings
 from typing import Any
 
 import gossamer
@@ -68,7 +67,7 @@ class Refusals(unittest.TestCase):
 
 
 class Shapes(unittest.TestCase):
-    def test_a_transposed_matrix_is_named_at_the_line_of_the_program(self) -> None:
+    def test_a_transposed_matrix_is_refused(self) -> None:
         def body(comm: gossamer.Comm) -> None:
             tensor, sharded = comm.tensor("w", shape=(3, 4)), comm.sharded_tensor("s", shape=(3, 4))
             for right in numpy.ones((3, 4), "f4"), torch.ones(3, 4):
@@ -83,19 +82,16 @@ class Shapes(unittest.TestCase):
                     (sharded.reduce_scatter, wrong, right),
                     (sharded.reduce_scatter, right, wrong),
                 ):
-                    with self.assertWarnsRegex(RuntimeWarning, "3 x 4 float32, the array 4 x 3") as caught:
+                    with self.assertRaisesRegex(gossamer.ArgumentError, "3 x 4 float32, the array 4 x 3"):
                         call(*arguments)
-                    self.assertEqual(caught.filename, __file__)
 
         run_threads(1, body)
 
     def test_flat_arrays_and_dimensions_of_length_one_pass_and_other_sizes_do_not(self) -> None:
         def body(comm: gossamer.Comm) -> None:
             matrix, flat = comm.tensor("w", shape=(3, 4)), comm.tensor("v", shape=12)
-            with warnings.catch_warnings():
-                warnings.simplefilter("error")
-                for tensor, shape in (matrix, (12,)), (matrix, (1, 3, 4)), (matrix, (12, 1)), (flat, (4, 3)):
-                    tensor.allreduce(numpy.ones(shape, "f4"))
+            for tensor, shape in (matrix, (12,)), (matrix, (1, 3, 4)), (matrix, (12, 1)), (flat, (4, 3)):
+                tensor.allreduce(numpy.ones(shape, "f4"))
             for shape in (3, 3), (4, 4):
                 with self.assertRaisesRegex(gossamer.ArgumentError, f"3 x 4 float32, the array {shape[0]} x"):
                     matrix.allreduce(numpy.ones(shape, "f4"))

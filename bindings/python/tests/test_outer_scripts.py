@@ -568,21 +568,21 @@ class Alone(Case):
         self.assertEqual(Fork(work).result(), (1, [1, 1, 1]))
         self.expect_error(Fork(lambda: Outer(square()), WORLD_SIZE="2").result(), "WORLD_SIZE is set", "not RANK")
 
-    def test_a_process_that_meets_other_ranks_later_is_warned_once(self):
-        def work(rank, store, group):
+    def test_a_process_that_meets_other_ranks_later_is_refused(self):
+        def work(rank, store, way, group):
             del os.environ["RANK"], os.environ["WORLD_SIZE"], os.environ["MASTER_ADDR"]
             model = square()
-            with Outer(model, "every=2", group) as outer, Group(model, sgd(model), "every=2", group) as members:
+            with Outer(model, "every=2", group) if way == "Outer" else Group(model, sgd(model), "every=2", group) as it:
                 torch.distributed.init_process_group("gloo", f"file://{store}", rank=rank, world_size=2)
-                for _ in members.steps(6):
-                    outer.step()
                 torch.distributed.barrier()
+                return len([it.step() for _ in range(6)] if way == "Outer" else list(it.steps(6)))
 
-        for group, warnings in (None, [True, True]), ((0, 1, lambda blob: [blob]), []):
+        for way in "Outer", "Group":
             with tempfile.TemporaryDirectory() as folder:
-                self.results(job := Job(2, work, f"{folder}/store", group))
-            for each in job.ranks:
-                self.assertEqual(["trains alone" in text for text in each.warnings], warnings)
+                for result in Job(2, work, f"{folder}/unasked", way, None).results():
+                    self.expect_error(result, "would train alone", "init_process_group")
+                alone = 0, 1, lambda blob: [blob]
+                self.assertEqual(self.results(Job(2, work, f"{folder}/asked", way, alone)), [6, 6])
 
 
 class Example(Case):
@@ -688,15 +688,15 @@ class UnequalSpeeds(Case):
             self.expect_mean(results, 60)
             self.assertTrue(all(set(made) >= {0, 12, 24, 36, 48} for _, made in results))
 
-    def test_a_period_that_is_too_short_for_all_ranks_is_named_once(self):
-        def work(rank, way, slow):
-            """A slow rank sleeps for a whole period in each step."""
+    def test_a_period_that_is_too_short_for_all_ranks_leaves_each_one_step(self):
+        def work(rank, way):
+            """A rank sleeps for a whole period in each step."""
             model, config = square(), f"every=4 period=0.1 {PLAIN}"
             together = Outer(model, config) if way == "Outer" else Group(model, sgd(model), f"{config} {MEMBERS}")
             with together:
                 made = 0
                 for _ in iter(lambda: together.steps, 24) if way == "Outer" else together.steps(24):
-                    time.sleep(0.1 * (rank in slow))
+                    time.sleep(0.1)
                     model.weight.data += rank
                     made += 1
                     if way == "Outer":
@@ -704,11 +704,8 @@ class UnequalSpeeds(Case):
             return made
 
         for way in "Outer", "Group":
-            self.assertEqual(self.results(job := Job(2, work, way, [0, 1])), [6, 6])
-            self.assertEqual(["period=0.1 rank 0 has made only 3 of 12" in each for each in job.ranks[0].warnings], [1])
-            made, _ = self.results(job := Job(2, work, way, [1]))
-            if made >= 22:  # On a busy machine rank 0 may be slow, too.
-                self.assertEqual([each.warnings for each in job.ranks], [[], []])
+            self.assertEqual(self.results(job := Job(2, work, way)), [6, 6])
+            self.assertEqual([each.warnings for each in job.ranks], [[], []])  # Only the library speaks of that.
 
     def test_all_ranks_reach_the_multiples_of_every_after_a_load(self):
         def work(rank, way):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import ctypes
 import math
 import sys
-import warnings
 from typing import Any, NamedTuple
 
 from .devices import Staged, await_cuda_stream, await_device, is_staged
@@ -221,20 +220,15 @@ def _of_dlpack(array: Any) -> View:
 
 
 def expect_like(name: str, expected: View, got: View) -> None:
-    """Raises ArgumentError unless an array has the type and size of a tensor. Warns of another shape, unless one of the
-    two is flat. Dimensions of length 1 do not count."""
+    """Raises ArgumentError unless an array has the type and shape of a tensor. If one of the two is flat, the same
+    size is enough. Dimensions of length 1 do not count."""
     if got.dtype == expected.dtype and got.shape == expected.shape:
         return
     if got.dtype != expected.dtype or got.elements != expected.elements:
         refuse(_difference(name, expected, got))
     ours, theirs = ([length for length in each.shape if length != 1] for each in (expected, got))
     if len(ours) > 1 and len(theirs) > 1 and ours != theirs and got.elements > 0:
-        warnings.warn(
-            f"gossamer: {_difference(name, expected, got)}. The elements are taken in the order of their memory, so a "
-            "transposed matrix gets wrong rows: pass an array of the tensor's shape, or a flat array",
-            RuntimeWarning,
-            stacklevel=_level_of_program(),
-        )
+        refuse(f"{_difference(name, expected, got)}: pass an array of the tensor's shape, or a flat array")
 
 
 def _difference(name: str, expected: View, got: View) -> str:
@@ -242,11 +236,3 @@ def _difference(name: str, expected: View, got: View) -> str:
         return f"{' x '.join(map(str, each.shape)) or 'one'} {each.dtype}"
 
     return f"tensor '{name}' has {words(expected)}, the array {words(got)}"
-
-
-def _level_of_program() -> int:
-    """The stacklevel at which the caller's warning names the first line outside of this package."""
-    level, frame = 1, sys._getframe(1)
-    while frame.f_back is not None and frame.f_globals.get("__package__") == __package__:
-        level, frame = level + 1, frame.f_back
-    return level

@@ -39,12 +39,6 @@ def write_line(line: str) -> None:
             sys.stderr.write(line)
 
 
-def warn_of_idle_key(comm: Comm, key: str, why_not: str) -> None:
-    """As the library does for the keys that it can judge."""
-    if _speaks(comm) and comm.config_value("log") != "error":
-        write_line(f"gossamer[{comm.rank}] warn: {key}={comm.config_value(key)} has no effect {why_not}\n")
-
-
 def tell_of_checkpoint(comm: Comm, step: Optional[int], rank: int, host: str) -> None:
     """The training resumes from the checkpoint that `rank` on `host` has loaded, with `step` if that is known. A
     newcomer says nothing, since it gets the members' state."""

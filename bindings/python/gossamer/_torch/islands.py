@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import math
-import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -38,11 +37,9 @@ class Island:
         self.module = unwrapped(module)
         self.shard = ""
         self._local = local
-        self._ranks = 1
         self._replicas: list[Any] = []  # A process group for each dimension along which the shard repeats.
         if isinstance(self.module, DistributedDataParallel):
             self._replicas = [self.module.process_group]
-            self._ranks = dist.get_world_size(self.module.process_group)
             self.module = unwrapped(self.module.module)
         self._sharded = [each for each in self.module.modules() if hasattr(each, "reshard")]
         self.reshard()
@@ -64,17 +61,6 @@ class Island:
         if group is None and self.is_parallel:
             group = self._ranks_with_same_shard()
         return group if self.exchanges else ALONE
-
-    def warn_if_only_one(self) -> None:
-        """A job may have lost its other islands. But its script may also have kept a wrapper by mistake."""
-        if self._ranks > 1 and self._ranks == dist.get_world_size() and dist.get_rank() == 0:
-            warnings.warn(
-                f"gossamer: all {self._ranks} ranks are one island, whose DistributedDataParallel or FSDP2 exchanges "
-                "gradients in every step. To take outer steps between these ranks, give Outer the module without the "
-                "wrapper, or give the wrapper the process_group or mesh of fewer ranks",
-                RuntimeWarning,
-                stacklevel=3,
-            )
 
     def reshard(self) -> None:
         """After a forward pass without a backward pass, FSDP2 leaves gathered copies in place of the shards."""
@@ -116,7 +102,6 @@ class Island:
         shards = math.prod(map(mesh.size, cuts))
         self.shard = f"shard {number} of {shards}" if shards > 1 else ""
         self._replicas += [mesh.get_group(dimension) for dimension in range(mesh.ndim) if repeats[dimension]]
-        self._ranks *= mesh.size()
 
     def _ranks_with_same_shard(self) -> Any:
         shards = gather_json(Blobs(), self.shard if self.exchanges else None)

@@ -118,9 +118,6 @@ class Outer(Closing):
         with self._on_device():
             self._solitude = SolitudeWatch(island.peers(group), config)
             self.comm = Comm(with_defaults(config, purpose="outer") + quiet, self._solitude.group)
-        if self._speaks_for_island():
-        if self.comm.size == 1:
-            island.warn_if_only_one()
         if self._masters.foreign_parameters():
             warn_for_job(
                 self.comm,

@@ -128,9 +128,7 @@ class OuterMember(Member):
         """Leaves out the steps before the next exchange if the period is over."""
         progress = self._progress
         left = min(self.comm._steps_until_due(progress.local_steps) - 1, progress.stop - progress.steps)
-        is_over = self._exchanges.is_due()
-        self._exchanges.period.count(left_out=left if is_over else 0)
-        if is_over:
+        if self._exchanges.is_due():
             progress.steps += left
             progress.local_steps += left
         elif left > 0:

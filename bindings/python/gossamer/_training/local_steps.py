@@ -18,7 +18,7 @@ from .._core.errors import Error, Status, refuse
 from .._core.states import NO_STATE, StateDict, copy_of, is_state, json_in, memory
 from . import migrate
 from .notes import Note, Tally
-from .watches import NonFiniteWatch, PeriodWatch, SameStepsWatch
+from .watches import NonFiniteWatch, SameStepsWatch
 from .weights import ABOUT, Vector, Weights
 
 _SAME_LAYERS = "Before loading, freeze and unfreeze the same layers as when saving"
@@ -57,7 +57,6 @@ class LocalSteps(abc.ABC):
         self._last_exchange_step = 0  # `steps` at the last exchange
         self._nonfinite = NonFiniteWatch(comm, weights)
         self._same_steps = SameStepsWatch(comm, weights)
-        self.period = PeriodWatch(comm)
         self._register()
 
     # ---- Ranks that stay together ----------------------------------------------------------------------------------
@@ -88,10 +87,7 @@ class LocalSteps(abc.ABC):
     def step(self) -> None:
         """Counts a local step, and makes the exchange that is due."""
         self.notice_loads()
-        is_due = self.is_due()
-        if self.has_period:
-            self.period.count(left_out=self._comm._steps_until_due(self.steps_since_anew) - 1 if is_due else 0)
-        if is_due:
+        if self.is_due():
             self._make_due_exchange()
         else:
             self.count()
@@ -119,7 +115,6 @@ class LocalSteps(abc.ABC):
         elif not mine.changed:
             self.snapshot_weights()
         self._same_steps.judge(tally)
-        self.period.judge(tally.notes)
         self._nonfinite.warn()
         return tally.notes
 
@@ -279,7 +274,6 @@ class LocalSteps(abc.ABC):
             changed=has_changed,
             frozen=has_frozen,
             nonfinite=self._nonfinite.needs_healing,
-            cut_short=self.period.is_cut_short,
         )
 
     def _read(self, flushes: bool, contributes: bool) -> None:

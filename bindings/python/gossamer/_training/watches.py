@@ -6,15 +6,14 @@ import warnings
 from typing import Optional
 
 from .._core.communicator import Comm
-from .._core.errors import Error, Status
+from .._core.errors import Error, Status, refuse
 from .._core.groups import ALONE, Group, of_all_ranks, or_alone
-from .._core.news import warn_for_job, warn_of_idle_key
-from .notes import Note, Tally
+from .._core.news import warn_for_job
+from .notes import Tally
 from .weights import Weights
 
 _MOST_NONFINITE_EXCHANGES = 10  # in a row; a rank that is not healed by then never will be
 _MOST_COMPARISONS = 3  # of the ranks' local steps; a warm-up may leave the weights unchanged at first
-_LEAST_PERIODS = 3  # before a rank judges its speed; the first steps may wait for a compiler
 
 
 class NonFiniteWatch:
@@ -26,8 +25,6 @@ class NonFiniteWatch:
         self.needs_healing = False  #: `check` sets it. It is reset when a healthy rank has handed its buffers round.
         self._in_a_row = 0  # exchanges before which the weights were not finite
         self._in_all = 0  # The warning has this number, since Python shows equal warnings only once.
-        if comm.config_value("nonfinite") != "error":
-            warn_of_idle_key(comm, "nonfinite", "on outer steps and gossip, which heal a rank that has NaN or Inf")
 
     def check(self) -> bool:
         """Returns whether the weights are sound. Otherwise clears the optimiser's moments. After an exchange that has
@@ -106,37 +103,6 @@ class SameStepsWatch:
         )
 
 
-class PeriodWatch:
-    """Under period= a slow rank leaves out steps. If all ranks leave out most steps, the period is too short."""
-
-    def __init__(self, comm: Comm) -> None:
-        self._comm = comm
-        self._every = int(comm.config_value("every"))
-        self._made = self._counted = 0  # steps of this process
-        self._has_warned = False
-
-    def count(self, left_out: int) -> None:
-        """For each step that this rank has made. left_out: the steps that the count has skipped after that step."""
-        self._made += 1
-        self._counted += 1 + left_out
-
-    @property
-    def is_cut_short(self) -> bool:
-        return self._counted >= _LEAST_PERIODS * self._every and 2 * self._made < self._counted
-
-    def judge(self, heard: Note) -> None:
-        if self._has_warned or not 0 < heard.cut_short == heard.ranks:
-            return
-        self._has_warned = True
-        made = f"has made only {self._made} of {self._counted} steps"
-        cure = f"set period= to the seconds in which the fastest rank makes {self._every} steps"
-        start = f"gossamer: under period={self._comm.config_value('period')} rank {self._comm.rank} {made}"
-        if heard.ranks == self._comm.size:
-            warn_for_job(self._comm, f"{start}, and no rank has made half of them: {cure}", RuntimeWarning, 2)
-        else:  # Under gossip with neighbours a rank hears only its own note.
-            warnings.warn(f"{start}. If all ranks say so, {cure}", RuntimeWarning, stacklevel=2)
-
-
 class SolitudeWatch:
     """A process without a launcher is a single rank. That is a mistake if the process meets other ranks later.
 
@@ -152,10 +118,7 @@ class SolitudeWatch:
     def check(self) -> None:
         others = of_all_ranks(self._config) if self._is_alone_unasked else None
         if others is not None and others.size() > 1:
-            self._is_alone_unasked = False
-            warnings.warn(
-                f"gossamer: this process trains alone, although torch.distributed has {others.size()} ranks. Call "
-                "init_process_group before you give the module to Gossamer. To train alone, pass a group= of one rank",
-                RuntimeWarning,
-                stacklevel=2,
+            refuse(
+                f"this process would train alone, although torch.distributed has {others.size()} ranks. Call "
+                "init_process_group before you give the module to Gossamer. To train alone, pass a group= of one rank"
             )

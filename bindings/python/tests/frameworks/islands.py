@@ -233,12 +233,12 @@ class Islands(unittest.TestCase):
                 exchanges = way == "FSDP2" or RANK % 2 == 0
                 self.assertEqual(["has other weights" in each for each in said], [True] * (exchanges and not loads))
 
-    def test_a_single_island_trains_and_warns(self):
+    def test_a_single_island_trains(self):
         mesh = init_device_mesh("cpu", (1, 4), mesh_dim_names=("islands", "gpus"))
         for way in "FSDP2", "DDP":
             with warnings_of_gossamer() as said, Training(way, mesh=mesh) as training:
                 self.assertLess(float((training.train(7) - oracle([range(4)], 7)).abs().max()), 1e-13)
-            self.assertEqual(["all 4 ranks are one island" in each for each in said], [True] * (RANK == 0))
+            self.assertEqual(said, [])
 
     def test_a_job_that_has_lost_an_island_resumes(self):
         folder = everybodys(tempfile.mkdtemp() if RANK == 0 else None)[0]
@@ -252,7 +252,7 @@ class Islands(unittest.TestCase):
             self.assertEqual(training.outer.steps, 7)
             self.assertTrue(torch.equal(training.train(7), saved))
             self.expect_alike(training.train(14))
-        self.assertEqual(["one island" in each for each in said], [True] * (RANK == 0))
+        self.assertEqual(said, [])
         dist.barrier()
         shutil.rmtree(folder, ignore_errors=True)
 

@@ -371,6 +371,14 @@ class Transformers(Case):
             train(str(folder / f"checkpoint-{FLUSH_EVERY}"))
         self.assertEqual(any("no local layers of rank 1" in each for each in said), RANK == 1)
 
+    def test_a_trainer_that_gives_all_ranks_the_same_data_is_refused(self):
+        arguments = transformers.TrainingArguments(next(FOLDERS), max_steps=1, **QUIET)
+        (net := Net(0)).main_input_name = "x"
+        trainer = transformers.Trainer(net, arguments, None, SAMPLES)
+        trainer.add_callback(gossamer.transformers.Outer(trainer, "every=8"))
+        with mock.patch.object(transformers.TrainingArguments, "world_size", 1):
+            self.assertRaisesRegex(gossamer.ArgumentError, "knows of no other ranks", trainer.train)
+
     def test_makes_no_collectives_between_exchanges_or_names_their_cause(self):
         class Gathering(transformers.Trainer):
             def compute_loss(self, *arguments, **named):

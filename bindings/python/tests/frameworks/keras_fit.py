@@ -132,6 +132,10 @@ class Gradients(Case):
         self.assertEqual(model.layers[0].inputs_amax_history.numpy().max(), 10)
         self.expect_same(model)
 
+    def test_a_key_of_outer_steps_is_refused(self):
+        with self.assertRaisesRegex(gossamer.ArgumentError, "every=30 is for outer steps"):
+            average("sgd", "every=30")
+
     def test_a_saved_model_is_plain_and_resumes_to_the_bit(self):
         model = self.averaged(config="codec=topk:ratio=0.05")
         fit(model)

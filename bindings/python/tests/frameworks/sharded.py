@@ -318,6 +318,10 @@ class Cases:
         with self.assertRaisesRegex(gossamer.Error, "host 0 is in the backward pass.*host 1 is in residuals"):
             state.residuals() if RANK >= 2 else net(torch.ones(128)).sum().backward()
 
+    def test_a_key_of_outer_steps_is_refused(self):
+        with self.assertRaisesRegex(gossamer.ArgumentError, "every=30 is for outer steps"):
+            ShardedState(Net(), "every=30")
+
     def test_a_second_state_is_refused(self):
         with self.assertRaisesRegex(gossamer.ArgumentError, "averaged twice"):
             ShardedState(self.training("codec=int8").net)

@@ -165,16 +165,18 @@ def check(folder):
             warnings.simplefilter("always")
             got, wanted = Training(case).resume(path), torch.load(resumed)
         said = [str(each.message) for each in caught if str(each.message).startswith("gossamer")]
-        assert not said, said
         assert wanted["steps"] in (None, got["steps"]), (got["steps"], wanted["steps"])
         if case.ignores and are_alike_on_all_ranks(wanted["weights"][IGNORED]):
             # That version has averaged the parameter, which is each rank's own in this version.
             own = [name for name, each in got["weights"].items() if not are_alike_on_all_ranks(each)]
             assert own == [IGNORED], own
             assert got["batches"][0] == wanted["batches"][0], (got["batches"], wanted["batches"])
+            assert all(IGNORED in each for each in said), said
+            assert said or dist.get_rank() != 0 or (path.suffix == ".dcp" and "every" not in case.config)
             if "every" in case.config:
                 expect_whole_without_ignored(case, path)
         else:
+            assert not said, said
             assert got["batches"] == wanted["batches"], (got["batches"], wanted["batches"])
             allowed = 2e-3 if loses_residuals(case, path) else 1e-5  # int8 has 127 levels for moves of about 0.1.
             torch.testing.assert_close(got["weights"], wanted["weights"], rtol=0, atol=allowed)

@@ -69,7 +69,7 @@ def sum_ones(config):
 
 
 def earlier_checkpoint():
-    """What `gossip` returns after two rounds of CHOCO, as the first versions of GOSSTSR4 saved it: without positions."""
+    """What `gossip` returns after two rounds of CHOCO, as GOSSTSR4 was saved at first: without positions."""
     with numpy.load(Path(__file__).parents[1] / "compat" / "choco-without-positions.npz") as saved:
         return [(model, state.tobytes()) for model, state in zip(saved["models"], saved["states"])]
 

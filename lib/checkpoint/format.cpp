@@ -1,11 +1,11 @@
 #include "lib/checkpoint/format.hpp"
 
 #include <array>
-#include <charconv>
 #include <map>
 #include <nlohmann/json.hpp>
 
 #include "base/checksum.hpp"
+#include "base/number.hpp"
 #include "lib/checkpoint/migrate.hpp"
 #include "lib/checkpoint/parsed_spec.hpp"
 #include "lib/tensor/tensor.hpp"
@@ -56,8 +56,7 @@ std::string json_string(std::string_view text) {
 
 template <typename Number>
 std::string digits_of(Number number) {
-  std::array<char, kMaxDigits> text{};
-  return {text.data(), std::to_chars(text.data(), text.data() + text.size(), number).ptr};
+  return std::is_integral_v<Number> ? std::to_string(number) : general(static_cast<double>(number), 17);
 }
 
 std::string json_list(std::span<const std::size_t> numbers) {
@@ -160,8 +159,9 @@ class StateReader {
   }
   template <typename Number>
   void parse(std::string_view digits, Number& number) const {
-    const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), number);
-    expect_whole(read.ec == std::errc() && read.ptr == digits.data() + digits.size());
+    const std::optional<Number> parsed = parse_number<Number>(digits);
+    expect_whole(parsed.has_value());
+    number = parsed.value_or(0);
   }
   [[nodiscard]] std::vector<std::size_t> list(std::string_view key) const {
     Header::Field numbers;

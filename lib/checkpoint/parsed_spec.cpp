@@ -1,24 +1,12 @@
 #include "lib/checkpoint/parsed_spec.hpp"
 
-#include <array>
-#include <charconv>
-
 #include "base/error.hpp"
+#include "base/number.hpp"
 #include "lib/gossip/outer_optimiser.hpp"
 #include "lib/gossip/registry.hpp"
 
 namespace gossamer {
 namespace {
-
-std::string in_shortest_form(const std::string& value) {
-  double number = 0;
-  const char* const end = value.data() + value.size();
-  if (const auto read = std::from_chars(value.data(), end, number); read.ec != std::errc() || read.ptr != end)
-    return value;
-  std::array<char, 32> text{};
-  const auto written = std::to_chars(text.data(), text.data() + text.size(), number, std::chars_format::fixed);
-  return written.ec == std::errc() ? std::string(text.data(), written.ptr) : value;
-}
 
 /// `keys_named` returns the table of keys for a name.
 template <typename Keys>
@@ -27,7 +15,9 @@ std::string parsed(std::string_view text, const Keys& keys_named, std::initializ
     Spec spec = Spec::parse(text);
     for (const Key& key : keys_named(spec.name)) spec.values.emplace(key.name, key.fallback);
     for (const char* const key : left_out) spec.values.erase(key);
-    for (auto& [key, value] : spec.values) value = in_shortest_form(value);
+    for (auto& [key, value] : spec.values) {
+      if (const std::optional<double> number = parse_number<double>(value)) value = general(*number, 15);
+    }
     return spec.text();
   } catch (const Error& error) {
     if (error.status() != Status::argument) throw;

@@ -414,7 +414,9 @@ std::string Config::common() const {
       fragments > 1 || late > 0 ? sentence(" fragments=", fragments, " late=", late) : "",
       max_norm_ratio ? sentence(" max_norm_ratio=", *max_norm_ratio) : "", report.empty() ? "" : " report=on",
       period_seconds ? sentence(" period=", *period_seconds) : "", mix_codec.empty() ? "" : " mix_codec=" + mix_codec,
-      mixes && !mix_graph.empty() ? " mix_graph=" + mix_graph : "", kEncryptWords[static_cast<std::size_t>(encrypt)]);
+      mixes && !mix_graph.empty() ? " mix_graph=" + mix_graph : "",
+      names_topology && topology == "ring" && between_neighbours ? " mix_graph=ring" : "",
+      kEncryptWords[static_cast<std::size_t>(encrypt)]);
 }
 
 }  // namespace gossamer

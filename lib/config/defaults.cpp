@@ -76,7 +76,9 @@ class DefaultsChoice {
 
   void add_gossip() {
     result_.mixes = speaks_of_rounds() || named_.contains("mixing");
-    const bool compresses = !is_one_of(name("codec"), {"", "identity"});
+    // No method compresses late rounds. The codec may then be meant for other tensors.
+    const bool compresses =
+        !is_one_of(name("codec"), {"", "identity"}) && (!exceeds("late", 0) || name("purpose") == "gossip");
     const std::string method = name("mixing").empty() ? compresses ? "choco" : "average" : name("mixing");
     // A directed graph needs all its ranks, and most methods with a memory need a graph that stays.
     const bool may_change =
@@ -89,7 +91,7 @@ class DefaultsChoice {
       // Momentum diverges under weights with a negative eigenvalue. These graphs bring weights without one.
       const bool has_own_weights =
           is_one_of(name("topology"), {kChangingGraph, "base", "moshpit", "matching", "equitopo", "complete", "file"});
-      if (!has_own_weights && method != "pairwise") add("weights", "lazy");
+      if (!has_own_weights && !is_one_of(method, {"pairwise", "moshpit"})) add("weights", "lazy");
     }
     if (name("mixing").empty() && compresses) result_.values["mixing"] = method;
   }

@@ -56,7 +56,6 @@ struct Introduction {
   std::uint32_t cores = 0;     // of Cores::pool
   std::uint32_t tag_salt = 0;  // random; the communicator has a hash of all ranks' salts
   int trace = 0;               // 0 if the rank writes none; else 1, but of rank 0 Trace::number()
-  bool names_topology = false;
   SecretSource secret = SecretSource::none;
   std::uint32_t misspelt = 0;   // hash_of_misspelt_variables()
   Card card;                    // Only the members of a view have theirs already.
@@ -67,8 +66,7 @@ struct Introduction {
     for (const std::uint64_t each : {config, place.host}) append(bytes, each);
     for (const std::uint32_t each : {cores, tag_salt}) append(bytes, each);
     for (const int each : {place.numa, place.cache, trace}) append_number(bytes, static_cast<std::uint32_t>(each));
-    append_number(bytes,
-                  (names_topology ? 1U : 0U) | static_cast<unsigned>(secret) << 1 | std::uint64_t{misspelt} << 3);
+    append_number(bytes, static_cast<unsigned>(secret) | std::uint64_t{misspelt} << 2);
     card.append_to(bytes);
     if (key) append(bytes, *key);
     return bytes;
@@ -82,9 +80,8 @@ struct Introduction {
       *each = static_cast<int>(take_number(reader));
     }
     const auto flags = take_number(reader);
-    theirs.names_topology = (flags & 1) != 0;
-    theirs.secret = static_cast<SecretSource>(flags >> 1 & 3);
-    theirs.misspelt = static_cast<std::uint32_t>(flags >> 3);
+    theirs.secret = static_cast<SecretSource>(flags & 3);
+    theirs.misspelt = static_cast<std::uint32_t>(flags >> 2);
     theirs.card = Card::take(reader);
     if (reader.remaining() > 0) theirs.key = reader.get<DrawnKey>();
     return theirs;
@@ -162,7 +159,6 @@ class TeamBuilder {
   const Team* before_;
   // All ranks have this random number. To forge a message that a call accepts, an attacker would have to guess it.
   std::uint64_t tag_salt_ = 0;
-  bool has_default_topology_ = true;  // No rank names one. The configuration is equal to that of topology=ring.
 };
 
 void TeamBuilder::build(const std::vector<Introduction>& all, Listener listener) {
@@ -191,7 +187,6 @@ void TeamBuilder::build(const std::vector<Introduction>& all, Listener listener)
 
 void TeamBuilder::introduce(Introduction& mine, const Place& place) {
   const std::string common = config_.common();
-  mine.names_topology = config_.names_topology;
   mine.secret = secret_source(config_, bootstrap_);
   if (mine.secret == SecretSource::rank_0 && team_.rank == 0) fill_randomly(mine.key.emplace());
   if (before_ == nullptr) mine.misspelt = hash_of_misspelt_variables();
@@ -260,7 +255,6 @@ void TeamBuilder::compare_configurations(const std::vector<Introduction>& all) {
     team_.places.push_back(all[rank].place);
     const Introduction& own = all[static_cast<std::size_t>(team_.rank)];
     if (all[rank].place.host == own.place.host && all[rank].cores == own.cores) ++team_.ranks_on_cores;
-    if (all[rank].names_topology) has_default_topology_ = false;
     tag_salt_ = fnv1a(reinterpret_cast<const char*>(&all[rank].tag_salt), sizeof all[rank].tag_salt, tag_salt_);
   }
 }
@@ -268,7 +262,8 @@ void TeamBuilder::compare_configurations(const std::vector<Introduction>& all) {
 /// Makes the same topology on all ranks, or throws on all ranks.
 void TeamBuilder::make_topology(const Links* links) {
   const auto make = [&] {
-    const GraphChoice choice{config_.weights, config_.seed, links, has_default_topology_, team_.rank, config_.shrinks};
+    const GraphChoice choice{config_.weights,         config_.seed, links,
+                             !config_.names_topology, team_.rank,   config_.shrinks};
     team_.topology = std::make_unique<Topology>(Topology::from_spec(config_.topology, team_.places, choice));
   };
   try {

@@ -22,6 +22,7 @@ import numpy
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
 import launch
 
+RING = "min_compress=0 topology=ring weights=auto"  # as under earlier_checkpoint()
 NEW_HOST_NAME = 0x04000000
 CORES = sorted(os.sched_getaffinity(0))
 
@@ -121,7 +122,7 @@ class Resumes(unittest.TestCase):
                 self.assertEqual(warnings, [])
 
     def test_an_earlier_state_goes_on_with_one_warning(self):
-        config = f"{self.CHOCO} min_compress=0"
+        config = f"{self.CHOCO} {RING}"
         resumed, warnings = gossip(config, self.BLOCKS, 3, earlier_checkpoint())
         whole, _ = gossip(config, self.BLOCKS, 5, shape=(4, 16))
         numpy.testing.assert_allclose(models_of(resumed), models_of(whole), atol=1e-5)
@@ -129,7 +130,7 @@ class Resumes(unittest.TestCase):
 
     def test_an_earlier_state_begins_anew_where_numa_nodes_move_the_ranks(self):
         saved = earlier_checkpoint()
-        self.assert_models_meet(gossip(f"{self.CHOCO} min_compress=0", on_two_numa_nodes, 100, saved)[0], saved)
+        self.assert_models_meet(gossip(f"{self.CHOCO} {RING}", on_two_numa_nodes, 100, saved)[0], saved)
 
 
 class NumaNodes(unittest.TestCase):

@@ -99,7 +99,7 @@ static void questions(const goss_comm* comm) {
   REFUSED(goss_config_value("", "ever", text, sizeof text, &count));
 
   OK(goss_comm_neighbours(comm, 0, ranks, weights, 8, &count, &self));
-  TRUE(count == (size > 2 ? 2 : size - 1));
+  TRUE(count == (size > 1 ? 1 : 0));
   sum = self;
   for (int i = 0; i < count; ++i) {
     TRUE(ranks[i] >= 0 && ranks[i] < size && ranks[i] != rank && weights[i] > 0);

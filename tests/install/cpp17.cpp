@@ -231,7 +231,7 @@ int main(int argc, char** /*argv*/) {
   expect_error(GOSS_ERR_ARGUMENT, "MPI_Init", [] { connect(""); });
   MPI_Init(nullptr, nullptr);
 #endif
-  goss::Comm comm = connect(sends_by_mpi ? "mixing=mean every=2 transport=mpi node=off" : "mixing=mean every=2");
+  goss::Comm comm = connect(sends_by_mpi ? "outer=none every=2 transport=mpi node=off" : "outer=none every=2");
 #ifndef USE_ENV
   if (!sends_by_mpi) MPI_Finalize();
 #endif

@@ -41,21 +41,20 @@ std::vector<float> lossy_sum(Rank& rank, const std::string& config) {
 
 }  // namespace
 
-TEST_CASE("between 32 hosts the default gives the bits and the description of the ring") {
+TEST_CASE("between 32 hosts the default gives the bits of the ring") {
   World({.ranks = 32}).run([](Rank& rank) {
     CHECK(same_bits(lossy_sum(rank, ""), lossy_sum(rank, "topology=ring")));
-    const std::string unnamed = describe(rank.connect("").get());
-    CHECK(unnamed == describe(rank.connect("topology=ring").get()));
+    CHECK(describe(rank.connect("").get()).find("\ntopology: ring ring(32)") != std::string::npos);
   });
 }
 
-TEST_CASE("between 36 hosts the default is a torus, unless some rank names the ring") {
+TEST_CASE("between 36 hosts the default is a torus, unless the ranks name the ring") {
   World({.ranks = 36}).run([](Rank& rank) {
     const std::vector<float> unnamed = lossy_sum(rank, "");
     const std::vector<float> on_ring = lossy_sum(rank, "topology=ring");
     CHECK(same_bits(unnamed, lossy_sum(rank, "topology=torus:3x3x2x2")));
     CHECK_FALSE(same_bits(unnamed, on_ring));
-    CHECK(same_bits(on_ring, lossy_sum(rank, rank.number() == 17 ? "topology=ring" : "")));
+    CHECK_THROWS(lossy_sum(rank, rank.number() == 17 ? "topology=ring weights=auto mixing=average" : ""));
     const std::string text = describe(rank.connect("").get());
     CHECK_MESSAGE(text.find("\nchosen: no topology is named, so all-reduces between 36 hosts") != std::string::npos,
                   text);
@@ -69,18 +68,13 @@ TEST_CASE("between 36 hosts of two ranks the default sums in shared memory, and 
   });
 }
 
-TEST_CASE("between 36 hosts gossip by default goes on from the states of the ring, with the ring's bits") {
+TEST_CASE("between 36 hosts, whose sums take a torus, goss_mix has the rounds of purpose=gossip") {
   for (const int on_each : {1, 2}) {
-    for (const std::string config : {"mixing=choco codec=int8", "mixing=average"}) {
-      World({.ranks = 36 * on_each, .ranks_per_host = on_each}).run([&](Rank& rank) {
-        std::vector<std::byte> of_ring;
-        after_call(rank, config + " topology=ring", of_ring, goss_mix);
-        std::vector<std::byte> unnamed = of_ring;
-        const std::vector<float> expected = after_call(rank, config + " topology=ring", of_ring, goss_mix);
-        CHECK(same_bits(after_call(rank, config, unnamed, goss_mix), expected));
-        CHECK(unnamed == of_ring);
-      });
-    }
+    World({.ranks = 36 * on_each, .ranks_per_host = on_each}).run([&](Rank& rank) {
+      std::vector<std::byte> unnamed;
+      std::vector<std::byte> named;
+      CHECK(same_bits(after_call(rank, "", unnamed, goss_mix), after_call(rank, "purpose=gossip", named, goss_mix)));
+    });
   }
 }
 

@@ -415,7 +415,7 @@ TEST_CASE("an exact array keeps the digits of float64 beside a compressed array,
   for (const char* way : {"node=off", "node=2", "node=off granularity=model"})
     expect_exact(sentence(way, " codec=int8"));
   const EnvironmentVariable codec("GOSSAMER_CODEC", "bf16");
-  expect_exact("node=off codec=identity");
+  expect_exact("node=off");
 }
 
 TEST_CASE("absent arrays change no tensor, and arrays that change their places under a codec give one warning") {

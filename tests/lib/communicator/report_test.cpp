@@ -286,13 +286,13 @@ TEST_CASE("advice on a slow link can be followed, and then shortens the wait") {
       {all_reduce, "", "time. Take codec=int8 and min_compress=0,", "codec=int8 min_compress=0", 1000},
       {all_reduce, "codec=int8", "time. Take min_compress=0,", "codec=int8 min_compress=0", 1000},
       {mix, "", "time. Raise every=.", "every=4"},
-      {mix, "every=2", "time. Raise every=.", "every=8"},
+      {mix, "mixing=average every=2", "time. Raise every=.", "mixing=average every=8"},
       {mix, "topology=exponential", "time. Raise every=.", "topology=exponential every=4"},
       {mix, "mixing=choco:gamma=0.5", "value, or raise every=.", "mixing=choco:gamma=0.5 codec=int8"},
       {mix, "mixing=mean every=2 codec=int8", "time. Raise every=, or hide the exchange by late=.",
        "mixing=mean every=4 codec=int8 late=1"},
-      {mix, "every=2 every_from=2 period=9", "time. Raise every=, every_from= and period= by one factor.",
-       "every=8 every_from=8 period=36"},
+      {mix, "mixing=average every=2 every_from=2 period=9",
+       "time. Raise every=, every_from= and period= by one factor.", "mixing=average every=8 every_from=8 period=36"},
       {mix, "mixing=mean codec=int8 late=1", "time. Raise every= and late=.", "mixing=mean codec=int8 every=4 late=4"}};
   for (const Case& each : cases) {
     Job job{.cluster = {.ranks = 4, .link = {1e-5, 25.0 * static_cast<double>(each.count)}},
@@ -407,7 +407,7 @@ TEST_CASE("a single value that blows up is found in its outer step, and within 6
     CHECK(has(run({.count = 1 << 14, .steps = 69, .call = call, .spike_from = 20}).warnings, "the values of rank 1 "));
   }
   const Job outer{.config = "mixing=mean outer=nesterov", .steps = 6, .call = Job::Call::mix, .spike_from = 5};
-  CHECK(has(run(outer).warnings, "the values of rank 1 "));
+  CHECK(has(run(outer).warnings, "rank 1 has moved"));
 }
 
 TEST_CASE("max_norm_ratio refuses a reduce-scatter for a single value, and leaves the shard as it was") {
@@ -429,7 +429,7 @@ TEST_CASE("max_norm_ratio refuses a reduce-scatter for a single value, and leave
   }
 }
 
-TEST_CASE("max_norm_ratio refuses each kind of call, or else says once that it does not") {
+TEST_CASE("max_norm_ratio refuses or heals each kind of call, or else says once that it does not") {
   using enum Job::Call;
   const std::vector<std::pair<Job::Call, std::string>> unguarded = {{without_tensor, ""},
                                                                     {push, ""},
@@ -457,7 +457,9 @@ TEST_CASE("max_norm_ratio refuses each kind of call, or else says once that it d
                                      .scale = [](int rank, int step) { return rank == 1 && step == 6 ? 1e9F : 1.0F; },
                                      .call = each.first});
         INFO(ranks_per_host, " ranks on a host, ", each.second, ": ", outcome.warnings, outcome.error);
-        CHECK(has(outcome.error, "max_norm_ratio") == is_guarded);
+        const bool has_deltas = each.first == mix && each.second != "mixing=mean";
+        CHECK(has(outcome.error, "max_norm_ratio") == (is_guarded && !has_deltas));
+        CHECK(has(outcome.warnings, "are dropped") == (is_guarded && has_deltas));
         CHECK(has(outcome.warnings, "max_norm_ratio=1000 does not guard") == !is_guarded);
         CHECK(outcome.warnings.find("does not guard") == outcome.warnings.rfind("does not guard"));
       }

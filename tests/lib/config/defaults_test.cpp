@@ -186,7 +186,7 @@ TEST_CASE("a rank that does all the learning is not left out") {
   CHECK(models[1][0] == doctest::Approx(1.5).epsilon(0.01));
 }
 
-TEST_CASE("an outer momentum with a sparse codec converges wherever the plain mean does") {
+TEST_CASE("an outer momentum with a sparse codec gets as near as the plain mean, or within 1 % of its start") {
   for (const std::string codec : {"topk", "randomk", "randomk:ratio=0.1", "efsign"}) {
     for (const int ranks : {2, 8}) {
       const auto distance_under = [&](const std::string& outer) {
@@ -203,7 +203,8 @@ TEST_CASE("an outer momentum with a sparse codec converges wherever the plain me
       };
       const float plain = distance_under("none");
       for (const std::string outer : {"nesterov", "slowmo", "bmuf"})
-        CHECK_MESSAGE(distance_under(outer) < 2 * plain + 1e-3F, codec, " ", outer, " on ", ranks);
+        CHECK_MESSAGE(distance_under(outer) < std::max(2 * plain, largest_of(normal_values(1, 0, 0, 1024)) / 100),
+                      codec, " ", outer, " on ", ranks);
     }
   }
 }

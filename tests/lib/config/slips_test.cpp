@@ -116,7 +116,7 @@ TEST_CASE("log=info describes the job, in as many lines for many ranks as for fe
 TEST_CASE("a mismatch names the key that differs, and no other") {
   const std::string usual = Config::parse("").common();
   for (const std::string word :
-       {"seed=1", "shortcuts=far", "encrypt=off", "on_failure=shrink", "topology=file:'a seed=1'"}) {
+       {"seed=1", "shortcuts=far", "encrypt=off", "nonfinite=pass", "topology=file:'a seed=1'"}) {
     const std::string key = word.substr(0, word.find('='));
     const std::string text = difference_of_configurations(3, Config::parse(word).common(), usual);
     check_says(text, sentence("rank 3 has ", word, " where rank 0 has ", key, "="));

@@ -116,7 +116,7 @@ TEST_CASE("goss_push, goss_pull and goss_codec_apply take device memory") {
 }
 
 TEST_CASE("memory that is freed or too short on one rank is ARGUMENT on all, and changes nothing") {
-  for (const std::string config : {"", "mixing=average"}) {
+  for (const std::string config : {"", "mixing=average topology=ring"}) {
     INFO(config);
     ThreadGroup group(kRanks);
     run_ranks(kRanks, [&](int rank) {

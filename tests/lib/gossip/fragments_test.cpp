@@ -17,10 +17,16 @@ Values move_of(int rank, int step, std::size_t count) {
   return normal_values(26, rank, step, count);
 }
 
+/// The formulas of this file are those of a plain, exact mean, unless a case names more.
+std::string with_plain_defaults(const std::string& config) {
+  const auto lacks = [&](const char* key) { return config.find(key) == std::string::npos; };
+  return config + (lacks("outer=") ? " outer=none" : "") + (lacks("codec=") ? " codec=identity" : "");
+}
+
 /// A rank's model, in one or more tensors of equal size. All ranks begin at zero.
 struct Model {
   Model(ThreadGroup& group, int own_rank, const std::string& config, std::size_t count, std::size_t parts = 1)
-      : comm(make_comm(group, own_rank, kMean + config)), rank(own_rank), x(count) {
+      : comm(make_comm(group, own_rank, kMean + with_plain_defaults(config))), rank(own_rank), x(count) {
     for (std::size_t i = 0; i < parts; ++i)
       tensors.push_back(make_tensor(comm.get(), sentence("w", i), {count / parts}, ""));
   }
@@ -264,7 +270,8 @@ TEST_CASE("mistakes about outer steps are told in words") {
     refused(sentence(kMean, "every=30 late=", 1 + rank), GOSS_ERR_MISMATCH, {"late=1", "late=2"});
     refused(kMean + "every=30 fragments=3 late=11", GOSS_ERR_ARGUMENT, {"late", "11", "0 to 10"});
     refused(kMean + "every=2 fragments=3", GOSS_ERR_ARGUMENT, {"fragments", "every=2"});
-    refused("transport=inproc every=4 fragments=2", GOSS_ERR_ARGUMENT, {"mixing=mean", "mixing=average"});
+    refused("transport=inproc mixing=average every=4 fragments=2", GOSS_ERR_ARGUMENT,
+            {"mixing=mean", "mixing=average"});
     refused("transport=inproc mixing=choco late=1", GOSS_ERR_ARGUMENT, {"mixing=mean", "mixing=choco"});
     refused("transport=inproc outer=slowmo late=1", GOSS_ERR_ARGUMENT, {"late=", "outer=slowmo"});
     refused("transport=tcp on_failure=shrink late=1", GOSS_ERR_ARGUMENT, {"late=", "on_failure=shrink"});

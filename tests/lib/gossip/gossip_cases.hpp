@@ -92,9 +92,10 @@ inline Models mixed(const Setting& setting, int ranks, int rounds) {
   Models models(static_cast<std::size_t>(ranks));
   ThreadGroup group(ranks);
   run_ranks(ranks, [&](int rank) {
-    const CommHandle comm = make_comm(group, rank,
-                                      "transport=inproc min_compress=0 topology=" + setting.topology +
-                                          " mixing=" + setting.mixing + " " + setting.more);
+    const CommHandle comm =
+        make_comm(group, rank,
+                  "transport=inproc min_compress=0 topology=" + setting.topology + " mixing=" + setting.mixing + " " +
+                      setting.more + (setting.more.find("weights=") == std::string::npos ? " weights=auto" : ""));
     const TensorHandle tensor = make_tensor(comm.get(), "w", {kRows, kColumns}, setting.codec);
     std::vector<float> model = start_of(rank);
     for (int round = 0; round < rounds; ++round) ok(goss_mix(tensor.get(), model.data()), setting.mixing);

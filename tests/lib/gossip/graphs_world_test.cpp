@@ -45,7 +45,7 @@ TEST_CASE("exact collectives work on every gossip graph") {
       INFO(spec, " with ", ranks, " ranks");
       ThreadGroup group(ranks);
       run_ranks(ranks, [&](int rank) {
-        const CommHandle comm = make_comm(group, rank, "transport=inproc seed=3 topology=" + spec);
+        const CommHandle comm = make_comm(group, rank, "transport=inproc seed=3 weights=auto topology=" + spec);
         const TensorHandle tensor = make_tensor(comm.get(), "w", {7}, "identity");
         std::vector<float> data(7, static_cast<float>(rank));
         ok(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), spec);
@@ -84,7 +84,7 @@ TEST_CASE("goss_mix takes the rounds of a period in turn") {
     }
     ThreadGroup group(kRanks);
     run_ranks(kRanks, [&](int rank) {
-      const CommHandle comm = make_comm(group, rank, "transport=inproc seed=3 topology=" + spec);
+      const CommHandle comm = make_comm(group, rank, "transport=inproc seed=3 weights=auto topology=" + spec);
       const TensorHandle tensor = make_tensor(comm.get(), "w", {5}, "identity");
       std::vector<float> data(5, static_cast<float>(rank));
       for (std::size_t round = 1; round < expected.size(); ++round) {

@@ -24,7 +24,10 @@ Models after(const std::string& config, int ranks, const Body& body) {
   Models models = gossip::starts(ranks);
   ThreadGroup group(ranks);
   run_ranks(ranks, [&](int rank) {
-    const CommHandle comm = make_comm(group, rank, "transport=inproc min_compress=0 " + config);
+    const CommHandle comm =
+        make_comm(group, rank,
+                  "transport=inproc min_compress=0 " + config +
+                      (config.find("topology=") == std::string::npos ? " topology=ring weights=auto" : ""));
     const TensorHandle tensor = make_tensor(comm.get(), "w", {gossip::kRows, gossip::kColumns}, "");
     body(rank, tensor.get(), models[static_cast<std::size_t>(rank)]);
   });

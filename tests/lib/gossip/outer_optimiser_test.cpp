@@ -271,8 +271,8 @@ TEST_CASE("with an exchange of all ranks after every step, training is plain gra
 TEST_CASE("local steps, post-local switching and outer optimisers do what their formulas say") {
   INFO("seed " << kSeed);
   for (const Case& each : {
-           Case{"every=4", 4, 0, {}, false},
-           Case{"every=5 every_from=7", 5, 7, {}, false},
+           Case{"every=4 outer=none", 4, 0, {}, false},
+           Case{"every=5 every_from=7 outer=none", 5, 7, {}, false},
            Case{"every=4 outer=slowmo:beta=0.5", 4, 0, {1, 0.5, false}, true},
            Case{"every=3 outer=slowmo:alpha=0.8,beta=0.2", 3, 0, {0.8, 0.2, false}, true},
            Case{"every=4 outer=bmuf", 4, 0, {1, 0.75, false}, true},

@@ -141,7 +141,7 @@ TEST_CASE("a slow rank leaves steps out, and no step that a rank has made is los
 
 TEST_CASE("members under period= make the exchange again when a member leaves") {
   const std::string config = sentence("on_failure=shrink patience=20 meet=127.0.0.1 job=", random_token(),
-                                      " mixing=mean log=error node=off every=12 period=0.002");
+                                      " outer=none log=error node=off every=12 period=0.002");
   ThreadGroup group(4);
   run_ranks(4, [&](int rank) {
     const CommHandle comm = make_comm(group, rank, config);

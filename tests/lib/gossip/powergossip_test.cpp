@@ -30,7 +30,7 @@ std::vector<Models> course(const std::string& config, const Models& start, int r
   ThreadGroup group(ranks);
   run_ranks(ranks, [&](int rank) {
     const auto mine = static_cast<std::size_t>(rank);
-    const CommHandle comm = make_comm(group, rank, "transport=inproc " + config);
+    const CommHandle comm = make_comm(group, rank, "transport=inproc weights=auto " + config);
     const TensorHandle tensor = make_tensor(comm.get(), "w", {kRows, kColumns}, "identity");
     std::vector<float> model = start[mine];
     for (std::size_t round = 1; round < all.size(); ++round) {

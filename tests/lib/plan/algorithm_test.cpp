@@ -85,7 +85,7 @@ TEST_CASE("the description of a mixed tensor names the algorithm of its outer st
                        {"outer=adaptive codec=int4 granularity=model", {256, 256}, "with other tensors, isotropic"},
                        {"outer=adaptive codec=int4 every=2 fragments=2", {256, 256}, "fragments take isotropic"},
                        // The whole tensor is too long for a record, and each fragment fits.
-                       {"outer=nesterov every=2 fragments=2", {8192}, "fragments take gathered"}};
+                       {"outer=nesterov codec=identity every=2 fragments=2", {8192}, "fragments take gathered"}};
   for (const Row& row : table) {
     ThreadGroup group(2);
     CHECK_NOTHROW(run_ranks(2, [&](int rank) {

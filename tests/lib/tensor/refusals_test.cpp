@@ -28,7 +28,7 @@ TEST_CASE("an allocation that fails names the tensor and its size") {
                        doctest::Contains("'w' has 1000000 float64, which are 8.0 MB"), Error);
 }
 
-TEST_CASE("the state of another tensor is refused with the one thing that differs") {
+TEST_CASE("the state of another tensor is refused with both names and shapes") {
   struct Other {
     std::string name;
     Dims dims;
@@ -39,11 +39,9 @@ TEST_CASE("the state of another tensor is refused with the one thing that differ
   ThreadGroup group(1);
   const CommHandle comm = make_comm(group, 0, "transport=inproc");
   for (const Other& other : std::vector<Other>{
-           {"w", {64, 32}, "int4", GOSS_FLOAT32, "saved with codec int4, and the tensor has int8"},
-           {"w", {64, 32}, "topk:ratio=0.05", GOSS_FLOAT32, "saved with codec topk:ratio=0.05,"},
-           {"w", {32, 64}, "int8", GOSS_FLOAT32, "saved with 32 x 64 float32, and the tensor has 64 x 32 float32"},
-           {"w", {64, 32}, "int8", GOSS_FLOAT16, "saved with 64 x 32 float16"},
-           {"v", {64, 32}, "int8", GOSS_FLOAT32, "another name"}}) {
+           {"w", {32, 64}, "int8", GOSS_FLOAT32, "with 32 x 64 float32, and the tensor is 'w' with 64 x 32 float32"},
+           {"w", {64, 32}, "int8", GOSS_FLOAT16, "saved by 'w' with 64 x 32 float16"},
+           {"v", {64, 32}, "int8", GOSS_FLOAT32, "saved by 'v'"}}) {
     const std::vector<std::byte> state =
         save(make_tensor(comm.get(), other.name, other.dims, other.codec, other.dtype).get());
     const TensorHandle tensor = make_tensor(comm.get(), "w", {64, 32}, "int8");

@@ -43,7 +43,7 @@
     if (present(codec)) then
       call spell(codec, spec)
     else
-      call spell("identity", spec) ! The call has no error feedback, and takes the place of MPI_Allreduce.
+      call spell("identity", spec)
     end if
     values = values_of(data, holes)
     status = c_comm_allreduce(comm, values, values, count_of(data), dtype, op, spec)

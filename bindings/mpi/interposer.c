@@ -59,7 +59,7 @@ static int sum(const Call* call, const Ranks* ranks, goss_dtype dtype) {
   const void* in = call->in == MPI_IN_PLACE ? call->out : call->in;
   goss_request* request = NULL;
   goss_status status =
-      gossamer.comm_iallreduce(ranks->comm, in, call->out, call->count, dtype, GOSS_SUM, NULL, &request);
+      gossamer.comm_iallreduce(ranks->comm, in, call->out, call->count, dtype, GOSS_SUM, "", &request);
   int done = status != GOSS_OK, message;
   for (unsigned turn = 0; !done; ++turn) {
     status = gossamer.test(&request, &done);

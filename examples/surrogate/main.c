@@ -105,7 +105,7 @@ static void load(int step) {
 /* Of all predictions since the last call. Samples are predicted before they are learnt, so these are new data. */
 static double error_percent(goss_comm* ranks) {
   double sums[] = {network.missed, network.changed};
-  check(goss_comm_allreduce(ranks, sums, sums, 2, GOSS_FLOAT64, GOSS_SUM, "identity"));
+  check(goss_comm_allreduce(ranks, sums, sums, 2, GOSS_FLOAT64, GOSS_SUM, NULL));
   network.missed = network.changed = 0;
   return 100 * sqrt(sums[0] / sums[1]);
 }

@@ -265,11 +265,12 @@ GOSS_API goss_status goss_iaverage(int count, goss_tensor* const* tensors, void*
                                    goss_request** request);
 
 /* Set `out` to the sum, mean, minimum or maximum of `in` over all ranks, without a tensor. This is for data that have
- * no name or no lasting size. `in` and `out` may be the same. `codec` is a spec, or NULL for the communicator's codec.
- * All ranks must make these calls in the same order. Any number of them may be in flight.
+ * no name or no lasting size. `in` and `out` may be the same. All ranks must make these calls in the same order. Any
+ * number of them may be in flight.
  *
- * Integers, minima and maxima are exact, whatever the communicator's codec is; `codec` must be NULL or "identity". Sums
- * of integers wrap around, and integers have no mean. Minima and maxima take Inf as a value and -0 as less than +0.
+ * With NULL as `codec` nothing is compressed, whatever the communicator's codec is. Otherwise `codec` is a spec, or ""
+ * for the communicator's codec. Integers, minima and maxima are always exact, and refuse a spec other than "identity".
+ * Sums of integers wrap around, and integers have no mean. Minima and maxima take Inf as a value, and -0 as below +0.
  * They are NaN where some rank has NaN, and never give NUMERIC.
  *
  * Each other call behaves like the first call on a new one-dimensional tensor, without error feedback and without

@@ -635,11 +635,11 @@ class Comm {
   /// goss_free_lists. The model's tensors from tensors_of_arrays() may then only be destroyed.
   void free_lists(int model = 0) const { check(goss_free_lists(get(), model)); }
 
-  /// goss_comm_allreduce and goss_comm_iallreduce, in place.
-  void allreduce(Array data, goss_op op, const std::string& codec = "") const {
+  /// goss_comm_allreduce and goss_comm_iallreduce, in place. The codec "" is the communicator's.
+  void allreduce(Array data, goss_op op, const std::string& codec = "identity") const {
     check(goss_comm_allreduce(get(), data.data(), data.data(), data.count(), data.dtype(), op, spec_for(data, codec)));
   }
-  Request iallreduce(Array data, goss_op op, const std::string& codec = "") const {
+  Request iallreduce(Array data, goss_op op, const std::string& codec = "identity") const {
     Request request({handle_});
     check(goss_comm_iallreduce(get(), data.data(), data.data(), data.count(), data.dtype(), op, spec_for(data, codec),
                                &request.call_->handle));
@@ -654,7 +654,7 @@ class Comm {
       const Number flip = op == GOSS_MIN || op == GOSS_MAX ? ~(~Number{0} >> 1) : 0;
       return static_cast<Number>(allreduce(static_cast<std::make_signed_t<Number>>(value ^ flip), op)) ^ flip;
     } else {
-      allreduce(Array(&value, 1), op, "identity");
+      allreduce(Array(&value, 1), op);
       return value;
     }
   }
@@ -698,7 +698,7 @@ class Comm {
   }
 
   static const char* spec_for(const Array& data, const std::string& codec) noexcept {
-    return data.is_exact() ? "identity" : detail::spec_or_null(codec);
+    return data.is_exact() ? "identity" : codec.c_str();
   }
 
   static std::vector<goss_array> entries_of(const std::vector<Array>& arrays) {

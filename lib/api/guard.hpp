@@ -22,7 +22,6 @@ struct goss_comm {
   std::vector<std::shared_ptr<goss_pool>> pools;
   std::uint32_t pools_made = 0;
   // Order of memory: these flags only choose who warns, and need no order.
-  std::atomic<bool> has_warned_of_codec = false;
   std::atomic<bool> has_warned_of_loss = false;
 };
 

@@ -68,7 +68,7 @@ Reduction reduction_of(goss_dtype dtype, goss_op op) {
 UnregisteredKind kind_of(std::size_t count, goss_dtype dtype, goss_op op, const char* codec) {
   const DType width = dtype == GOSS_INT32 ? DType::float32 : dtype == GOSS_INT64 ? DType::float64 : dtype_of(dtype);
   if (count > kMostElements) fail(Status::argument, "count ", count, " is too large");
-  UnregisteredKind kind{width, count, text_of(codec), reduction_of(dtype, op)};
+  UnregisteredKind kind{width, count, codec == nullptr ? "identity" : codec, reduction_of(dtype, op)};
   if (!is_exact(kind.reduction)) return kind;
   if (!kind.codec.empty() && kind.codec != "identity") {
     fail(Status::argument, "integers, minima and maxima are not compressed; pass NULL instead of codec ", kind.codec);
@@ -77,30 +77,9 @@ UnregisteredKind kind_of(std::size_t count, goss_dtype dtype, goss_op op, const 
   return kind;
 }
 
-bool is_coarse_and_biased(std::string_view codec) {
-  constexpr double kErrorOfEightBits = 0.125;
-  const CodecEntry& entry = find_codec(Spec::parse(codec).name);
-  const bool keeps_errors = entry.error_feedback || entry.name == "sgc";  // sgc keeps them in its own state.
-  return keeps_errors && entry.error > kErrorOfEightBits;
-}
-
-/// The communicator's codec is usually chosen for gradients, and a sum without a tensor may be of anything. The preload
-/// makes non-blocking calls, and its user has set GOSSAMER_CODEC for just these calls.
-void warn_of_common_codec(goss_comm& comm, const Tensor& tensor, Form form) {
-  const Team& team = tensor.team();
-  if (team.rank != 0 || tensor.codec_spec() == "identity") return;
-  const auto setting = team.config.changed.find("codec");
-  const bool is_from_environment = setting != team.config.changed.end() && setting->second.is_from_environment;
-  if ((is_from_environment && form == Form::non_blocking) || comm.has_warned_of_codec.exchange(true)) return;
-  team.log.warn("goss_comm_allreduce compresses ", tensor.shape().count(), " values by the communicator's codec ",
-                tensor.codec_spec(), ", without error feedback. Pass the codec \"identity\" for an exact result, or ",
-                "name the lossy codec in the call. For gradients take goss_allreduce_arrays",
-                is_coarse_and_biased(tensor.codec_spec()) ? ", or the training may not converge" : "");
-}
-
 /// Prepares an all-reduce without a tensor. Throws before the call gets its number if the arguments are wrong: the
 /// number is what the ranks' calls have in common.
-Exchange unregistered_of(goss_comm* comm, const UnregisteredKind& kind, const Arrays& arrays, goss_op op, Form form) {
+Exchange unregistered_of(goss_comm* comm, const UnregisteredKind& kind, const Arrays& arrays, goss_op op) {
   Communicator& communicator = comm_between_steps(comm, "an all-reduce without a tensor");
   if (kind.count > 0) required(static_cast<std::byte*>(arrays.out), "out");
   Exchange exchange = communicator.take_unregistered(kind);
@@ -112,7 +91,6 @@ Exchange unregistered_of(goss_comm* comm, const UnregisteredKind& kind, const Ar
     comm->idle_keys->note(Use::all_reduce);
     if (kind.reduction == Reduction::sum) comm->idle_keys->note(Use::plain_sum);
     comm->idle_keys->note_codec(kind.codec, slot.tensor->codec_spec(), kind.count);
-    if (kind.codec.empty()) warn_of_common_codec(*comm, *slot.tensor, form);
   }
   try {
     if (kind.count > 0) required(static_cast<const std::byte*>(arrays.in), "in");
@@ -205,15 +183,14 @@ goss_status goss_iallreduce(goss_tensor* tensor, void* data, goss_op op, goss_re
 
 goss_status goss_comm_allreduce(goss_comm* comm, const void* in, void* out, size_t count, goss_dtype dtype, goss_op op,
                                 const char* codec) {
-  return guard([&] { make(unregistered_of(comm, kind_of(count, dtype, op, codec), {in, out}, op, Form::blocking)); });
+  return guard([&] { make(unregistered_of(comm, kind_of(count, dtype, op, codec), {in, out}, op)); });
 }
 
 goss_status goss_comm_iallreduce(goss_comm* comm, const void* in, void* out, size_t count, goss_dtype dtype, goss_op op,
                                  const char* codec, goss_request** request) {
   return guard([&] {
     required(request, "request");
-    const Exchange exchange =
-        unregistered_of(comm, kind_of(count, dtype, op, codec), {in, out}, op, Form::non_blocking);
+    const Exchange exchange = unregistered_of(comm, kind_of(count, dtype, op, codec), {in, out}, op);
     post(exchange, Form::non_blocking);
     *request = request_of(reinterpret_cast<goss_tensor*>(&exchange.slot));
   });

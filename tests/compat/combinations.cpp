@@ -417,8 +417,8 @@ class Rank {
     const goss_op op = round_ % 2 == 0 ? GOSS_MEAN : GOSS_SUM;
     if (call_ == Call::mix) return request ? goss_imix(tensors_[i], data, request) : goss_mix(tensors_[i], data);
     if (call_ == Call::without_tensor) {
-      return request ? goss_comm_iallreduce(comm_, data, data, array.count(), array.dtype, op, nullptr, request)
-                     : goss_comm_allreduce(comm_, data, data, array.count(), array.dtype, op, nullptr);
+      return request ? goss_comm_iallreduce(comm_, data, data, array.count(), array.dtype, op, "", request)
+                     : goss_comm_allreduce(comm_, data, data, array.count(), array.dtype, op, "");
     }
     if (setup_.has("variance") && i < 2 && round_ % 4 != 0) {
       note(goss_tensor_second_moments(tensors_[i], small_floats(i, 1).data()));

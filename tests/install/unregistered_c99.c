@@ -25,7 +25,7 @@ int main(int argc, char** argv) {
   OK(goss_request_notify(request, count_end, &ended));
   OK(goss_wait(&request));
   TRUE(request == NULL && ended == 1 && same_bits(a, b, sizeof a));
-  fill(a), OK(goss_comm_allreduce(comm, a, a, COUNT, GOSS_FLOAT32, GOSS_MEAN, NULL)); /* int8: one part in 100 */
+  fill(a), OK(goss_comm_allreduce(comm, a, a, COUNT, GOSS_FLOAT32, GOSS_MEAN, "")); /* int8: one part in 100 */
   for (int i = 0; i < COUNT; ++i) {
     const float exact = (float)(i % 100) + 0.5f * (float)(size - 1);
     TRUE(a[i] > exact - 2 && a[i] < exact + 2);

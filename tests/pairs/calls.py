@@ -100,7 +100,7 @@ class AllReduceWithoutTensor(Call):
 
     def average(self):
         for gradient in self.learner.gradients.values():
-            self.comm.allreduce(gradient, "mean")
+            self.comm.allreduce(gradient, "mean", codec="")
 
 
 class Average(Call):

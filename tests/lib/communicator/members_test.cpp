@@ -182,7 +182,7 @@ TEST_CASE("a newcomer gets kept memory of any length and the members' codec, and
       const std::string& codec = slot_of(tensor.get()).tensor->codec_spec();
       expect(codec.starts_with("int8"), "the codec is ", codec);
       std::vector<float> ones(kLarge, 1);
-      ok(goss_comm_allreduce(comm.get(), ones.data(), ones.data(), kLarge, GOSS_FLOAT32, GOSS_SUM, nullptr),
+      ok(goss_comm_allreduce(comm.get(), ones.data(), ones.data(), kLarge, GOSS_FLOAT32, GOSS_SUM, ""),
          "without a tensor");
       expect(std::abs(ones.back() - 3) < 0.05, "a sum of ", ones.back());
     });

@@ -194,7 +194,7 @@ TEST_CASE("the report names a slow rank although no tensor and no size outlasts 
         if (has_tensors) rank.compute(rank.number() == 1 ? 1.5 : 1);
         check(has_tensors ? goss_allreduce(tensor, values.data(), GOSS_SUM)
                           : goss_comm_allreduce(comm.get(), values.data(), values.data(), count, GOSS_FLOAT32, GOSS_SUM,
-                                                nullptr));
+                                                ""));
         goss_tensor_destroy(tensor);
       }
       json report = report_of(comm.get());

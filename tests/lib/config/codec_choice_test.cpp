@@ -109,7 +109,7 @@ TEST_CASE("codec=auto: all ranks choose alike, say why, and sum") {
         const TensorHandle named = make_tensor(comm.get(), "named", {5000}, "int8");
         std::vector<float> data(300000, static_cast<float>(rank + 1));
         ok(goss_allreduce(large.get(), data.data(), GOSS_SUM), "all-reduce");
-        ok(goss_comm_allreduce(comm.get(), data.data(), data.data(), data.size(), GOSS_FLOAT32, GOSS_MEAN, nullptr),
+        ok(goss_comm_allreduce(comm.get(), data.data(), data.data(), data.size(), GOSS_FLOAT32, GOSS_MEAN, ""),
            "all-reduce without a tensor");
         const double sum = n * (n + 1) / 2.0;
         expect(std::abs(data[7] - sum) < 0.05 * sum, "the sum is ", data[7]);

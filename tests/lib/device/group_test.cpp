@@ -274,7 +274,7 @@ TEST_CASE("NCCL sums device memory in all-reduces; what else a tensor can do is 
     std::vector<float> on_host(kCount, 1.0F);
     fails(goss_mix(tensor.get(), on_host.data()), GOSS_ERR_UNSUPPORTED, {"inside=nccl", "outer steps"}, "gossip");
     ok(goss_allreduce(tensor.get(), on_host.data(), GOSS_SUM), "host memory on all ranks");
-    ok(goss_comm_allreduce(comm, on_host.data(), on_host.data(), kCount, GOSS_FLOAT32, GOSS_SUM, nullptr), "no tensor");
+    ok(goss_comm_allreduce(comm, on_host.data(), on_host.data(), kCount, GOSS_FLOAT32, GOSS_SUM, ""), "no tensor");
     expect(on_host == std::vector<float>(kCount, 16.0F), "a wrong sum on the host");
 
     const std::vector<float> values = normal_values(7, rank, 1, kCount);

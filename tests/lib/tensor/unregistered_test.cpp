@@ -39,31 +39,32 @@ goss_status all_reduce(goss_comm* comm, std::vector<float>& data, const char* co
 
 }  // namespace
 
-TEST_CASE("a sum that takes a lossy codec from the communicator says so once, and other sums say nothing") {
-  const auto warnings = [](const char* config, const char* codec, std::size_t count, goss_op op = GOSS_SUM) {
-    const CapturedStderr captured;
+TEST_CASE("a sum without a tensor is exact unless the call names a codec, wherever the communicator's comes from") {
+  const auto is_exact = [](const char* config, const char* codec) {
+    std::atomic<int> wrong = 0;
     ThreadGroup group(2);
     run_ranks(2, [&](int rank) {
-      const CommHandle comm = make_comm(group, rank, sentence("transport=inproc node=off ", config));
-      for (std::size_t call = 0; call < 3; ++call) {
-        std::vector<float> data = input_of(rank, call, count + call);
-        ok(all_reduce(comm.get(), data, codec, op), "goss_comm_allreduce");
-      }
+      const CommHandle comm = make_comm(group, rank, sentence("transport=inproc node=off log=error ", config));
+      std::vector<float> data = input_of(rank, 0, 2000);
+      std::vector<float> later = data;
+      goss_request* request = nullptr;
+      ok(all_reduce(comm.get(), data, codec), "goss_comm_allreduce");
+      ok(goss_comm_iallreduce(comm.get(), later.data(), later.data(), 2000, GOSS_FLOAT32, GOSS_SUM, codec, &request),
+         "goss_comm_iallreduce");
+      ok(goss_wait(&request), "goss_wait");
+      expect((data == sum_of(2, 0, 2000)) == (later == sum_of(2, 0, 2000)), "only one of the two forms is exact");
+      wrong += data != sum_of(2, 0, 2000) ? 1 : 0;
     });
-    const std::string text = captured.text();
-    const std::string words = "goss_comm_allreduce compresses";
-    CHECK(text.find(words) == text.rfind(words));
-    return text.find(words) == std::string::npos ? "" : text;
+    return wrong == 0;
   };
-  CHECK(warnings("codec=int8", nullptr, 2000).find("2000 values by the communicator's codec int8") !=
-        std::string::npos);
-  CHECK(warnings("codec=int8", nullptr, 20) == "");
-  CHECK(warnings("codec=int8", nullptr, 2000, GOSS_MAX) == "");
-  CHECK(warnings("codec=int8", "identity", 2000) == "");
-  CHECK(warnings("codec=int8", "int8", 2000) == "");
-  CHECK(warnings("", nullptr, 2000) == "");
-  const EnvironmentVariable experiment("GOSSAMER_CODEC", "bf16");
-  CHECK(warnings("", nullptr, 2000) != "");
+  CHECK(is_exact("codec=int4", nullptr));
+  CHECK(is_exact("codec=int4", "identity"));
+  CHECK(is_exact("", ""));
+  CHECK_FALSE(is_exact("codec=int4", ""));
+  CHECK_FALSE(is_exact("", "int4"));
+  const EnvironmentVariable experiment("GOSSAMER_CODEC", "int4");
+  CHECK(is_exact("", nullptr));
+  CHECK_FALSE(is_exact("", ""));
 }
 
 TEST_CASE("all-reduces without a tensor give the sum, for all sizes and numbers of ranks") {

@@ -355,10 +355,11 @@ class Comm(Closing):
     def allreduce(self, array: Any, op: str = "sum", *, codec: Optional[str] = None, out: Any = None) -> Any:
         """All-reduces an array without a tensor, in place or into `out`. Returns the array with the result.
 
-        All ranks must make these calls in the same order. Codecs remember nothing between them.
+        All ranks must make these calls in the same order.
 
-        op: "sum", "mean", "min" or "max". Arrays of int32 and int64 have no mean. Integers, minima and maxima are
-        exact, whatever the communicator's codec is.
+        op: "sum", "mean", "min" or "max". Arrays of int32 and int64 have no mean.
+        codec: compresses a sum or mean of floats, without error feedback. "" is the communicator's codec. Without a
+        codec the result is exact.
         """
         target = array if out is None else out
         source, result = self._pair(array, target)

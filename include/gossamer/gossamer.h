@@ -156,8 +156,8 @@ typedef struct goss_samples {
  * mine->weight, and GOSS_SUM adds the arrays as they are. The arrays and the loss of a rank with weight 0 do not count.
  *
  * `mine` is only read. NULL stands for the weight 1 and the loss 0. *all gets the sum of the weights and the weighted
- * mean of the losses, which is never compressed. `all` may be NULL. If all weights are 0, that loss is +Inf under
- * empty_loss=inf. Otherwise the loss is 0, which a test for convergence would accept.
+ * mean of the losses, which is never compressed. `all` may be NULL. If all weights are 0, that loss is +Inf, which no
+ * test for convergence accepts. empty_loss=zero makes it 0.
  *
  * `model` is any number that tells the program's models apart, since each model has its own residuals. The library
  * registers tensors when it first meets a list with this number and these types and shapes, and keeps the tensors until

@@ -87,7 +87,7 @@ class Replica {
 
   /// Returns the weighted mean of the ranks' losses, uncompressed, as a double in host memory. All ranks get the same
   /// bits, so an optimiser that decides by the loss, such as L-BFGS, decides alike on all ranks. With weight 0 `loss`
-  /// may be undefined or NaN. If all weights are 0, the mean is 0.
+  /// may be undefined or NaN. If all weights are 0, the mean is +Inf, or 0 under empty_loss=zero.
   [[nodiscard]] torch::Tensor average_loss(const torch::Tensor& loss, double weight = 1) {
     const bool is_valid = weight == 0 || (weight > 0 && std::isfinite(weight) && loss.defined() && loss.numel() == 1);
     const bool counts = is_valid && weight > 0;
@@ -101,7 +101,8 @@ class Replica {
                                          "and a finite weight from 0");
     }
     averages_loss_ = true;
-    return torch::scalar_tensor(total_weight > 0 ? weighted_loss / total_weight : 0, torch::kDouble);
+    if (total_weight > 0) return torch::scalar_tensor(weighted_loss / total_weight, torch::kDouble);
+    return torch::scalar_tensor(has_setting("empty_loss", "zero") ? 0 : HUGE_VAL, torch::kDouble);
   }
 
   /// Counts a step of the optimiser, and exchanges the parameters if that is due (goss_mix, docs/outer.md). The first

@@ -1,6 +1,5 @@
 // Means and sums of a list of plain arrays.
 #include <algorithm>
-#include <cmath>
 #include <cstring>
 
 #include "lib/api/calls.hpp"
@@ -86,7 +85,6 @@ void reduce_arrays(goss_comm& comm, const ArrayLists::Description& description, 
                    AverageList call) {
   Communicator& communicator = *comm.communicator;
   const std::span<TensorSlot* const> slots = slots_of_list(comm, description);
-  comm.idle_keys->note(Use::list);
   if (slots.empty()) return Average(communicator).make_without_tensors(call);
   call.entries.reserve(slots.size());
   for (TensorSlot* const slot : slots) {
@@ -100,16 +98,6 @@ void reduce_arrays(goss_comm& comm, const ArrayLists::Description& description, 
   call.overlapping = find_overlap(call.entries);
   communicator.post(call, Communicator::Form::blocking);
   communicator.wait(*slots.front());
-}
-
-/// NaN would end a loop such as `while (loss > tolerance)`, and that comparison would trap.
-double loss_without_samples(goss_comm& comm) {
-  const Team& team = comm.communicator->team();
-  if (team.config.empty_loss == EmptyLoss::warn && team.rank == 0 && !comm.has_warned_of_loss.exchange(true)) {
-    team.log.warn("goss_allreduce_arrays: no rank has samples, so the mean loss is 0, which may pass for convergence. ",
-                  "Set empty_loss=inf to get an infinite loss, or empty_loss=zero to spare this warning");
-  }
-  return team.config.empty_loss == EmptyLoss::inf ? HUGE_VAL : 0;
 }
 
 }  // namespace
@@ -128,7 +116,6 @@ goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const g
                    .of_arrays = true,
                    .op = op_of(op),
                    .loss = all == nullptr ? nullptr : &all->loss});
-    if (all != nullptr && all->weight == 0) all->loss = loss_without_samples(*comm);
   });
 }
 

@@ -21,8 +21,6 @@ struct goss_comm {
   std::mutex pools_mutex;  ///< It guards the next two fields.
   std::vector<std::shared_ptr<goss_pool>> pools;
   std::uint32_t pools_made = 0;
-  // Order of memory: these flags only choose who warns, and need no order.
-  std::atomic<bool> has_warned_of_loss = false;
 };
 
 /// The boundary between C callers and the library. No exception passes it: functions return a status instead, and

@@ -88,9 +88,8 @@ constexpr std::array kKeys = {
     Key{"max_norm_ratio", "none",
         "A sum is refused, as for NaN, if one rank's largest value is more than so many times that of the other ranks. "
         "An outer step leaves such a rank out. A number above 2. none: sums only warn, and outer steps take 1000."},
-    Key{"empty_loss", "warn",
-        "The mean loss of goss_allreduce_arrays if no rank has samples. inf: +Inf, which no test for convergence "
-        "accepts. zero: 0. warn: 0, with one warning."},
+    Key{"empty_loss", "inf",
+        "The mean loss if no rank has samples. inf: +Inf, which no test for convergence accepts. zero: 0."},
     Key{"trace", "",
         "With trace=FILE each rank writes a timeline of its calls to FILE.RANK.json, in Chrome's trace format."},
     Key{"outer", "none",
@@ -350,7 +349,7 @@ Config Config::parse(std::string_view text) {
   config.nonfinite_is_error = nonfinite != 1;
   config.spreads_nonfinite = nonfinite == 2;
   if (options.text("max_norm_ratio") != "none") config.max_norm_ratio = options.real_above("max_norm_ratio", 2, 1e38);
-  config.empty_loss = static_cast<EmptyLoss>(options.choice("empty_loss", {"warn", "zero", "inf"}));
+  config.empty_loss = options.choice("empty_loss", {"inf", "zero"}) == 0 ? HUGE_VAL : 0;
   config.min_compress = static_cast<std::size_t>(options.integer("min_compress", 0, INT64_MAX));
   config.message_bytes = static_cast<std::size_t>(options.integer("message_kib", 4, 65536)) * 1024;
   config.granularity = static_cast<Granularity>(options.choice("granularity", {"tensor", "bundle", "model"}));
@@ -410,7 +409,7 @@ std::string Config::common() const {
                              : std::to_string(*ranks_of_cache),
       " granularity=", kGranularities[static_cast<std::size_t>(granularity)],
       shortcuts == "auto" ? "" : " shortcuts=" + shortcuts, shrinks ? sentence(" patience=", patience_seconds) : "",
-      shrinks && needs_majority ? " quorum=majority" : "", empty_loss == EmptyLoss::inf ? " empty_loss=inf" : "",
+      shrinks && needs_majority ? " quorum=majority" : "", empty_loss == 0 ? " empty_loss=zero" : "",
       fragments > 1 || late > 0 ? sentence(" fragments=", fragments, " late=", late) : "",
       max_norm_ratio ? sentence(" max_norm_ratio=", *max_norm_ratio) : "", report.empty() ? "" : " report=on",
       period_seconds ? sentence(" period=", *period_seconds) : "", mix_codec.empty() ? "" : " mix_codec=" + mix_codec,

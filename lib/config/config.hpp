@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cmath>
 #include <map>
 #include <optional>
 #include <span>
@@ -18,7 +19,6 @@ namespace gossamer {
 enum class Granularity { tensor, bundle, model };
 
 /// The mean loss of a list call in which no rank has samples.
-enum class EmptyLoss { warn, zero, inf };
 
 /// Whether ranks that share memory sum there, and compress only what they exchange with other hosts.
 enum class Node {
@@ -73,7 +73,7 @@ struct Config {
   bool nonfinite_is_error = true;  ///< not nonfinite=pass
   bool spreads_nonfinite = false;  ///< nonfinite=spread: an all-reduce gives NaN instead of the error
   std::optional<double> max_norm_ratio;
-  EmptyLoss empty_loss = EmptyLoss::warn;
+  double empty_loss = HUGE_VAL;
   std::size_t min_compress = 1024;
   std::size_t message_bytes = 256 * 1024;
   Granularity granularity = Granularity::tensor;

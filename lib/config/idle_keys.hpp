@@ -20,7 +20,6 @@ enum class Use : unsigned {
   common_codec,       ///< compression of a tensor that names no codec
   own_codec,          ///< a tensor names a codec other than identity
   shapes,             ///< a tensor has several dims, or is packed
-  list,               ///< goss_allreduce_arrays
   plain_sum,          ///< a sum or mean of floats without a tensor
   bucket,             ///< a tensor travels in a bucket of granularity=
   small_compression,  ///< a compressed tensor is smaller than the default of min_compress=

@@ -29,7 +29,7 @@ program fortran_lists
   call numbers_in_messages()
   call default_integers()
   call goss_comm_destroy(comm)
-  call goss_or_stop(goss_comm_create_env("timeout=20 node=off codec=topk:ratio=0.1 min_compress=0 empty_loss=inf", &
+  call goss_or_stop(goss_comm_create_env("timeout=20 node=off codec=topk:ratio=0.1 min_compress=0", &
                                          comm))
   call models()
   call exact_sums()

@@ -357,7 +357,7 @@ void trains_a_list_by_lbfgs_as_one_process() {
   expect(torch::cat(list).allclose(torch::cat(twin), 0, 1e-9), "the twin's parameters");
   expect(warnings.count("gossamer") == 0, "no warning");
 
-  expect(replica.average_loss({}, 0).item<double>() == 0, "the loss 0 without any weight");
+  expect(replica.average_loss({}, 0).item<double>() == HUGE_VAL, "an infinite loss without any weight");
   expect_error(GOSS_ERR_ARGUMENT, "valid loss", [&] { (void)replica.average_loss(list[0], my_rank() - 1); });
   expect_error(GOSS_ERR_ARGUMENT, "valid loss", [&] { (void)replica.average_loss(torch::ones({1 + my_rank()})); });
   expect_error(GOSS_ERR_ARGUMENT, "'tensor 2' was computed", [&] {

@@ -78,7 +78,7 @@ KEYS = {
     "secret_file": Carries("{input}/secret", "end", troubles.STRANGER),
     "job": Unseen("pairs", "concerns only processes that look for each other"),
     "port": Unseen("29700", "concerns only processes that look for each other"),
-    "empty_loss": Unseen("inf", "concerns only a call in which no rank has samples"),
+    "empty_loss": Unseen("zero", "concerns only a call in which no rank has samples"),
     "purpose": Unseen("auto", "only chooses the defaults of other keys"),
     "device": Unseen("off", "concerns only data on a GPU"),
 }

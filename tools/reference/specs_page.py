@@ -38,7 +38,6 @@ Ranks that differ in `job`, `bootstrap` or `port` do not find each other at all.
 SAMENESS = {
     "no": "timeout secret_file interface log threads progress device trace meet",
     "whether it is set": "report",
-    "whether it is `inf`": "empty_loss",
 }
 
 #: The page that explains a key.

@@ -182,7 +182,8 @@ void Average::read_notes() {
   const HeaderSummary& all = headers.summary();
   findings_ = {};
   findings_.total = all.total_weight;
-  findings_.loss = all.total_weight > 0 ? all.loss : 0;
+  // Without samples, 0 would pass for convergence, and NaN would end a loop such as `while (loss > tolerance)`.
+  findings_.loss = all.total_weight > 0 ? all.loss : comm_.team().config.empty_loss;
   findings_.are_alike = all.are_weights_alike != 0;
   findings_.has_loaded = all.has_loaded != 0;
   findings_.may_overflow = all.may_overflow != 0;

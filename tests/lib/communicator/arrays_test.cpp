@@ -84,7 +84,7 @@ List expect_exact_call(goss_comm* comm, const Shapes& shapes, const Weights& wei
   double loss = 0;
   for (int each = 0; const double weight : weights) loss += (weight > 0 ? weight / total : 0) * List::loss_of(each++);
   expect(std::abs(list.all.weight - total) <= 1e-14 * total, "the total is ", list.all.weight, " instead of ", total);
-  expect(std::abs(list.all.loss - loss) < 1e-14, "the loss is off by ", list.all.loss - loss);
+  expect(total == 0 ? list.all.loss == HUGE_VAL : std::abs(list.all.loss - loss) < 1e-14, "the loss: ", list.all.loss);
   expect(list.mine.weight == weights[static_cast<std::size_t>(rank)], "the call has changed the rank's own weight");
   return list;
 }
@@ -439,18 +439,18 @@ TEST_CASE("absent arrays change no tensor, and arrays that change their places u
   }
 }
 
-TEST_CASE("without any samples the loss is what empty_loss= says") {
+TEST_CASE("without any samples the loss is infinite, unless empty_loss=zero is set") {
   for (const std::string setting : {"", "empty_loss=zero", "empty_loss=inf"}) {
     const CapturedStderr captured;
     on_ranks(3, kHosts + setting, [&](int rank, goss_comm* comm) {
       for (const Shapes& shapes : {kLayer, Shapes()}) {
         List list(shapes, rank, 0, 0);
         ok(list.reduce(comm, GOSS_MEAN), "goss_allreduce_arrays");
-        expect(list.all.weight == 0 && list.all.loss == (setting.ends_with("inf") ? HUGE_VAL : 0), list.all.loss);
+        expect(list.all.weight == 0 && list.all.loss == (setting.ends_with("zero") ? 0 : HUGE_VAL), list.all.loss);
         expect_exact_call(comm, shapes, unequal(3), GOSS_MEAN);
       }
     });
-    CHECK(occurrences(captured.text(), "may pass for convergence") == (setting.empty() ? 1 : 0));
+    CHECK(captured.text().empty());
   }
 }
 

@@ -51,7 +51,6 @@ std::vector<IdleCase> idle_cases() {
           {"on_failure=continue", "", {all_reduce}, "", {push}},
           {"on_failure=shrink", "", {all_reduce}, "", {all_reduce, step}},
           {"nonfinite=spread", "", {mix}, "", {all_reduce}},
-          {"empty_loss=inf", "", {all_reduce}, "", {all_reduce, list}},
           {"granularity=bundle", "", {push, bucket}, "", {all_reduce, bucket}},
           {"granularity=bundle", "", {all_reduce}, "", {all_reduce, bucket}},
           {"granularity=model", "", {all_reduce}, "", {all_reduce, compression, bucket}},

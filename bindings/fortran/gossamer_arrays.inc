@@ -2,7 +2,7 @@
   ! tensor's, and copies sections with holes. Part of the module, which includes this file.
 
   ! Refuses an array that has another type than `dtype`, or fewer values than the tensor. A complex number is two
-  ! values. The library warns of an array with more values, or with another shape.
+  ! values. The library refuses an array with more values, or with another shape.
   recursive integer(c_int) function expect(tensor, dtype, data) result(status)
     type(goss_tensor), intent(in) :: tensor
     integer(c_int), intent(in) :: dtype

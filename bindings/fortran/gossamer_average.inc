@@ -70,8 +70,7 @@
     if (fits) fits = c_tensor_check_shape(tensor, int(array%ndim, c_int), array%dims) == GOSS_OK
   end function
 
-  ! Says why an array does not fit a tensor, or returns "". The library itself refuses a tensor that was never created,
-  ! and warns of an array that has another shape.
+  ! Says why an array does not fit a tensor, or returns "". The library itself refuses a tensor that was never created.
   recursive character(200) function misfit(array, tensor) result(words)
     type(goss_array), intent(in) :: array
     type(goss_tensor), intent(in) :: tensor

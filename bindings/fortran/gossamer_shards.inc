@@ -116,7 +116,7 @@
     if (present(stride)) stride_of = stride
   end function
 
-  ! Refuses arrays of another type than the tensor, or with too few values, and warns of other differences.
+  ! Refuses arrays of another type or shape than the tensor and its shard.
   recursive integer(c_int) function expect_shards(tensor, data, shard, stride) result(status)
     type(goss_tensor), intent(in) :: tensor
     type(*), intent(in) :: data(..), shard(..)
@@ -142,20 +142,18 @@
 
   ! The library compares the shape of a shard that has its `count` values, but takes a larger shard for a whole array.
   recursive integer(c_int) function compare_shard(tensor, shard, count) result(status)
-    use, intrinsic :: iso_fortran_env, only: error_unit
     type(goss_tensor), intent(in) :: tensor
     type(*), intent(in) :: shard(..)
     integer(c_size_t), intent(in) :: count
-    logical, save :: has_warned = .false.
+    character(120) :: words
     integer(c_size_t) :: dims(15)
     integer(c_int) :: ndim
-    status = GOSS_OK
     call get_dims(shard, value_bytes(c_tensor_dtype(tensor)), ndim, dims)
     if (product(dims(:ndim)) == count) then
       status = c_tensor_check_shape(tensor, ndim, dims)
-    else if (.not. has_warned) then
-      has_warned = .true.
-      write (error_unit, "(a, i0, a, i0, a)") "gossamer: warn: an array has ", product(dims(:ndim)), &
-        " values, but its shard ", count, ": calls leave the further values as they are; pass this rank's columns only"
+    else
+      write (words, "(a, i0, a, i0, a)") "the array has ", product(dims(:ndim)), " values, but the shard ", count, &
+        ": pass this rank's columns only"
+      status = refuse(words)
     end if
   end function

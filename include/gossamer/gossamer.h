@@ -1076,12 +1076,11 @@ GOSS_API goss_status goss_comm_set_step(goss_comm* comm, uint64_t step);
  * Errors: ARGUMENT (as for goss_comm_config_value, or a quote in the key's own word is not closed). */
 GOSS_API goss_status goss_config_value(const char* config, const char* key, char* value, size_t capacity, int* is_set);
 
-/* Compares an array of the row-major `dims` with the tensor. This is for bindings whose arrays know their shape. If the
- * array has more elements than the tensor, or its rows have another length, the tensor logs one warning. An array with
- * one dimension has no rows to compare, and dims of 1 do not count. The array of a sharded tensor may also be this
- * rank's shard. Local; never blocks.
+/* Compares an array of the row-major `dims` with the tensor. This is for bindings whose arrays know their shape. An
+ * array with one dimension has no rows to compare, and dims of 1 do not count. The array of a sharded tensor may also
+ * be this rank's shard. Local; never blocks.
  *
- * Errors: ARGUMENT (the array has fewer elements than the tensor). */
+ * Errors: ARGUMENT (the array has another number of elements than the tensor, or rows of another length). */
 GOSS_API goss_status goss_tensor_check_shape(goss_tensor* tensor, int ndim, const size_t* dims);
 
 /* Tells the schedule of every=, every_from=, fragments= and late= without a tensor. For a tensor that has counted

@@ -221,7 +221,7 @@ class [[nodiscard]] Request {
 // ---- Tensors ----
 
 /// A registered tensor, which Comm::tensor makes. Every call throws ARGUMENT, on this rank alone and before anything is
-/// sent, if the data's dtype or number of elements is not the tensor's. A matrix with other rows gives a warning.
+/// sent, if the data's dtype or number of elements is not the tensor's, or if a matrix has rows of another length.
 class Tensor {
  public:
   /// Makes an empty handle, like one that was moved from.

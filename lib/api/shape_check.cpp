@@ -49,16 +49,9 @@ goss_status goss_tensor_check_shape(goss_tensor* tensor, int ndim, const size_t*
     const std::size_t count = product_of(given);
     const Shards* const shards = slot.tensor->plan().shards();
     const bool is_shard = shards != nullptr && count == shards->of(slot.tensor->team().rank).count;
-    const std::size_t needed = is_shard ? count : product_of(wanted);
-    if (count == needed && (count == 0 || have_same_rows(given, wanted))) return;
-    if (count >= needed && std::exchange(slot.has_warned_of_shape, true)) return;
-    const std::string both =
-        sentence("'", slot.tensor->name(), "' has ", product_of(wanted), " elements with the row-major dims ",
-                 dims_in_words(wanted), ", but the array has ", count, " with ", dims_in_words(given));
-    if (count < needed) fail(Status::argument, both, ": pass the array for which the tensor was registered");
-    slot.tensor->team().log.warn(both,
-                                 count > needed ? ": calls leave the array's further elements as they are"
-                                                : ": codecs for matrices see other rows, and lose more",
-                                 "; register the tensor with the array's shape");
+    if ((is_shard || count == product_of(wanted)) && (count == 0 || have_same_rows(given, wanted))) return;
+    fail(Status::argument, "'", slot.tensor->name(), "' has ", product_of(wanted), " elements with the row-major dims ",
+         dims_in_words(wanted), ", but the array has ", count, " with ", dims_in_words(given),
+         ": pass the array for which the tensor was registered");
   });
 }

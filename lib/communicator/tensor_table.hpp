@@ -52,7 +52,6 @@ struct TensorSlot {
   IdleKeys* idle_keys = nullptr;
   std::unique_ptr<Average> average;  ///< It is null until the tensor is the first of an average's list.
   std::optional<ArrayPlace> array;   ///< It is empty unless the tensor is one of goss_allreduce_arrays.
-  bool has_warned_of_shape = false;
   PeriodClock::Reader period;
   MixMode mix_mode = MixMode::apart;
   bool awaits_commit = false;  ///< The present step, or the last, has deferred a mix.

@@ -89,8 +89,6 @@ for compiler in gfortran gfortran-11 flang-22; do
   try "$compiler, gossip" env -u RANK -u WORLD_SIZE -u MASTER_ADDR mpirun.mpich -n 3 "$compiler-gossip/program"
   try "$compiler, pool" env -u RANK -u WORLD_SIZE -u MASTER_ADDR mpirun.mpich -n 3 "$compiler-pool/program"
   try "$compiler, shapes" "$compiler-shapes/program"
-  diff <(sed -n 's/^warning wanted: //p' out | sort) \
-    <(sed -nE "s/.*warn: [^']*'([a-z_]+)'.*/\1/p; s/.*warn: an array has .* but its (shard).*/\1/p" out | sort)
   compiles "$compiler" "goss_array(lasting)" lasting || { cat out; exit 1; }
   for mistake in "goss_array(plain) lasting" "goss_array(2*lasting) lasting" "goss_array(lasting) plain"; do
     if compiles "$compiler" "${mistake% *}" "${mistake#* }"; then echo "$compiler accepts $mistake"; exit 1; fi

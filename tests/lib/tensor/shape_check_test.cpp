@@ -11,19 +11,19 @@ goss_status check_shape(const TensorHandle& tensor, const Dims& dims) {
   return goss_tensor_check_shape(tensor.get(), static_cast<int>(dims.size()), dims.data());
 }
 
-/// Checks the array twice, and returns what the library has written.
-std::string warnings_for(const Dims& of_tensor, const Dims& of_array) {
+/// Returns the words of the refusal, or "" if the array fits.
+std::string refusal_of(const Dims& of_tensor, const Dims& of_array) {
   ThreadGroup group(1);
   const CommHandle comm = make_comm(group, 0, "transport=inproc");
   const TensorHandle tensor = make_tensor(comm.get(), "w", of_tensor, "");
-  const CapturedStderr captured;
-  for (int call = 0; call < 2; ++call) ok(check_shape(tensor, of_array), "goss_tensor_check_shape");
-  return captured.text();
+  const goss_status status = check_shape(tensor, of_array);
+  CHECK((status == GOSS_OK || status == GOSS_ERR_ARGUMENT));
+  return status == GOSS_OK ? "" : goss_last_error();
 }
 
 }  // namespace
 
-TEST_CASE("arrays with the tensor's elements and rows pass without a word") {
+TEST_CASE("arrays with the tensor's elements and rows fit") {
   const std::vector<std::pair<Dims, Dims>> fitting = {{{20, 30}, {20, 30}},
                                                       {{20, 30}, {600}},
                                                       {{600}, {20, 30}},
@@ -35,14 +35,13 @@ TEST_CASE("arrays with the tensor's elements and rows pass without a word") {
                                                       {{}, {1, 1}},
                                                       {{1}, {}},
                                                       {{0, 5}, {7, 0}}};
-  for (const auto& [tensor, array] : fitting) CHECK(warnings_for(tensor, array) == "");
+  for (const auto& [tensor, array] : fitting) CHECK(refusal_of(tensor, array) == "");
 }
 
-TEST_CASE("a longer or a transposed array is named in one warning") {
+TEST_CASE("a longer or a transposed array is refused") {
   for (const Dims& array : {Dims{30, 20}, Dims{601}, Dims{21, 30}, Dims{SIZE_MAX, 2}}) {
-    const std::string text = warnings_for({20, 30}, array);
+    const std::string text = refusal_of({20, 30}, array);
     INFO(text);
-    CHECK(std::ranges::count(text, '\n') == 1);
     CHECK(text.find("'w' has 600 elements with the row-major dims (20, 30)") != std::string::npos);
     CHECK(text.find(sentence("with (", array.front())) != std::string::npos);
   }

@@ -220,14 +220,14 @@ def _of_dlpack(array: Any) -> View:
 
 
 def expect_like(name: str, expected: View, got: View) -> None:
-    """Raises ArgumentError unless an array has the type and shape of a tensor. If one of the two is flat, the same
-    size is enough. Dimensions of length 1 do not count."""
+    """Raises ArgumentError unless an array has the type and size of a tensor, and rows of the same length. A flat
+    array or tensor has no rows to compare. Dimensions of length 1 do not count."""
     if got.dtype == expected.dtype and got.shape == expected.shape:
         return
     if got.dtype != expected.dtype or got.elements != expected.elements:
         refuse(_difference(name, expected, got))
     ours, theirs = ([length for length in each.shape if length != 1] for each in (expected, got))
-    if len(ours) > 1 and len(theirs) > 1 and ours != theirs and got.elements > 0:
+    if len(ours) > 1 and len(theirs) > 1 and ours[0] != theirs[0] and got.elements > 0:
         refuse(f"{_difference(name, expected, got)}: pass an array of the tensor's shape, or a flat array")
 
 

@@ -205,7 +205,7 @@ class Comm(Closing):
     ) -> Tensor:
         """Registers a tensor on all ranks. Pass an array as `like`, or else `shape` and `dtype`.
 
-        Later calls take arrays of the tensor's type and size. An array of another shape is refused, unless the
+        Later calls take arrays of the tensor's type and size. Their rows must have the tensor's length, unless the
         array or the tensor is flat. `codec` is a spec, or None for the communicator's codec.
         """
         text = _name(name)  # first, since the name and the array may have changed places

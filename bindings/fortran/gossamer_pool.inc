@@ -76,7 +76,7 @@
 
   recursive integer(c_int) function goss_pool_add(pool, rows) result(status)
     type(goss_pool), intent(in) :: pool
-    type(*), intent(in), target :: rows(..)
+    class(*), intent(in), target :: rows(..)
     type(section) :: holes
     interface
       integer(c_int) function c_pool_add(pool, rows, count) bind(c, name="goss_pool_add")
@@ -159,7 +159,7 @@
 
   recursive integer(c_int) function goss_pool_publish(pool, model) result(status)
     type(goss_pool), intent(in) :: pool
-    type(*), intent(in), target :: model(..)
+    class(*), intent(in), target :: model(..)
     type(section) :: holes
     interface
       integer(c_int) function c_pool_publish(pool, model, bytes) bind(c, name="goss_pool_publish")
@@ -169,6 +169,7 @@
       end function
     end interface
     status = expect_size(model)
+    if (status == GOSS_OK) status = expect_no_addresses(model)
     if (status == GOSS_OK) status = c_pool_publish(pool%handle, values_of(model, holes), bytes_of(model))
   end function
 
@@ -236,18 +237,52 @@
     status = c_pool_load(pool%handle, states, size(states, kind=c_size_t))
   end function
 
-  ! Refuses a derived type with an allocated array, of which only the address would travel. Fortran cannot ask for the
-  ! components of a type, so this looks for a descriptor of gfortran or flang in the first element.
+  ! Refuses a derived type with a component of which only the address would travel.
   recursive integer(c_int) function expect_no_addresses(rows) result(status)
-    type(*), intent(in), target :: rows(..)
+    class(*), intent(in), target :: rows(..)
     type(descriptor) :: array
-    integer(c_int64_t), pointer :: words(:)
-    integer(c_int64_t) :: i, last, dimensions, code
     logical :: found
     status = GOSS_OK
     if (count_of(rows) < 1) return
     array = describe(rows)
-    if (array%element_bytes < 48 .or. mod(array%element_bytes, 8_c_size_t) /= 0) return
+    if (mod(array%element_bytes, 8_c_size_t) /= 0) return
+    if (type_of(array) /= "") return
+    found = has_descriptor(array)
+    select rank (rows)
+    rank (0)
+      if (owns_memory(rows)) found = .true.
+    rank (1)
+      if (any(owns_memory(rows))) found = .true.
+    rank (2)
+      if (any(owns_memory(rows))) found = .true.
+    end select
+    if (found) status = refuse("the type has an allocatable or pointer component, of which only the address would " // &
+                               "travel: give the component a fixed size")
+  end function
+
+  ! Whether a value has an allocated component. A copy gets memory of its own for that, and so holds another address.
+  ! Only the first half of each 8 bytes counts, since the second may be padding.
+  recursive impure elemental logical function owns_memory(row)
+    class(*), intent(in), target :: row
+    class(*), allocatable, target :: copy
+    integer(c_int32_t), pointer :: old(:), new(:)
+    allocate (copy, source=row)
+    call c_f_pointer(address_of_value(row), old, [storage_size(row, c_size_t) / 32])
+    call c_f_pointer(address_of_value(copy), new, shape(old))
+    owns_memory = any(old(::2) /= new(::2))
+  end function
+
+  recursive type(c_ptr) function address_of_value(value)
+    type(*), intent(in), target :: value
+    address_of_value = c_loc(value)
+  end function
+
+  ! Whether the first element describes an array, as gfortran or flang do for a pointer, which a copy would share.
+  recursive logical function has_descriptor(array) result(found)
+    type(descriptor), intent(in) :: array
+    integer(c_int64_t), pointer :: words(:)
+    integer(c_int64_t) :: i, last, dimensions, code
+    found = .false.
     call c_f_pointer(array%address, words, [array%element_bytes / 8])
     do i = 1, size(words, kind=c_int64_t) - 5
       if (words(i) < 4096 .or. ibits(words(i), 0, 2) /= 0) cycle
@@ -262,10 +297,7 @@
           all(words(i + 6:last:3) > -2**24 .and. words(i + 6:last:3) < 2**24)
         if (found) found = words(i + 1) == -sum(words(i + 5:last:3) * words(i + 6:last:3))
       end if
-      if (.not. found) cycle
-      status = refuse("the rows have an allocatable or pointer component, of which only the address would travel: " // &
-                      "give the component a fixed size")
-      return
+      if (found) return
     end do
   end function
 

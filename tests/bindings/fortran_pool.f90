@@ -11,7 +11,13 @@ program pools
     integer :: label
     real(c_double), allocatable :: x(:, :)
   end type
+  type :: labelled
+    real(c_float) :: x(4)
+    real(c_float), allocatable :: label
+    character(:), allocatable :: name
+  end type
   type(ragged) :: cell
+  type(labelled) :: some(3)
   type(goss_comm) :: comm
   type(goss_pool) :: pool, of_types
   type(goss_tensor) :: tensor
@@ -60,6 +66,15 @@ program pools
   call goss_or_stop(goss_pool_create(comm, cell, 1, of_types))
   if (goss_pool_add(of_types, cell) /= GOSS_ERR_ARGUMENT) error stop "an address was taken for a row"
   if (index(goss_last_error(), "allocatable") == 0) error stop "the refusal does not name the component"
+  call goss_pool_destroy(of_types)
+
+  call goss_or_stop(goss_pool_create(comm, some(1), 1, of_types))
+  some(3)%label = 42
+  if (goss_pool_add(of_types, some) /= GOSS_ERR_ARGUMENT) error stop "the address of a scalar was taken for a row"
+  some(2)%name = "text"
+  if (goss_pool_add(of_types, some(2)) /= GOSS_ERR_ARGUMENT) error stop "the address of a text was taken for a row"
+  if (goss_pool_publish(of_types, some(3)) /= GOSS_ERR_ARGUMENT) error stop "an address was taken for a model"
+  if (index(goss_last_error(), "allocatable") == 0) error stop "the model was refused for another reason"
   call goss_pool_destroy(of_types)
   call goss_tensor_destroy(tensor)
   call goss_comm_destroy(comm)

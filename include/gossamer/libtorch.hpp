@@ -70,7 +70,7 @@ class Replica {
   /// A missing gradient counts as zeros. A gradient that all ranks with a weight lack is missing on all ranks
   /// afterwards. The means are new, dense tensors. After an error the gradients are unchanged.
   ///
-  /// In the steps 1, 2, 4, 8 and so on, one rank warns if trained tensors differ between the ranks.
+  /// In the steps 1, 2, 4, 8 and so on, all ranks throw MISMATCH if their parameters differ.
   double average_gradients(double weight = 1) {
     detail::Averaging step = averaging(weight);
     return finish(step);

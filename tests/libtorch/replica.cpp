@@ -367,14 +367,13 @@ void trains_a_list_by_lbfgs_as_one_process() {
 
 /// Ranks that decide by their own losses take steps of other lengths, or other numbers of steps.
 void names_the_mean_loss_to_ranks_that_part() {
-  const Warnings warnings;
   const Tensor parameter = trainable(1);
   goss::Replica replica({parameter}, MPI_COMM_WORLD, "timeout=2");
-  for (int step = 0; step < 4; ++step) {
-    replica.backward(parameter.sum());
-    parameter.detach().sub_(0.01 * my_rank() * parameter.grad());
-  }
-  expect(warnings.count("parameters differ in step 2") == 1 && warnings.count("average_loss") == 1, "one warning");
+  replica.backward(parameter.sum());
+  parameter.detach().sub_(0.01 * my_rank() * parameter.grad());
+  expect_error(GOSS_ERR_MISMATCH, "parameters differ in step 2", [&] { replica.backward(parameter.sum()); });
+  replica.reset();
+  for (int step = 0; step < 4; ++step) replica.backward(parameter.sum());
   if (my_rank() == 1) expect_error(GOSS_ERR_TIMEOUT, "average_loss", [&] { replica.backward(parameter.sum()); });
   MPI_Barrier(MPI_COMM_WORLD);
 }

@@ -1,4 +1,4 @@
-// A part of libtorch.hpp: warnings of ranks that train different models.
+// A part of libtorch.hpp: notices ranks that train different models.
 #ifndef GOSSAMER_LIBTORCH_DRIFT_HPP
 #define GOSSAMER_LIBTORCH_DRIFT_HPP
 
@@ -20,6 +20,7 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <unordered_set>
 #include <utility>
@@ -47,8 +48,8 @@ class DriftWatch {
     return was_watched;
   }
 
-  /// Collective. One rank warns if the strays differ between the ranks, or parameters that should be alike. Each
-  /// warning comes once.
+  /// Collective. Throws MISMATCH on all ranks if parameters differ that should be alike. One rank warns once if the
+  /// strays differ between the ranks.
   void compare(const Comm& comm, bool expects_same_parameters) {
     const std::vector<torch::Tensor> strays = living_strays();
     Extremes extremes;
@@ -73,11 +74,11 @@ class DriftWatch {
     }
     const double allowed = kTolerance * extremes.most(kNorm);
     const bool are_apart = allowed > 0 && (extremes.spread(kNorm) > allowed || extremes.spread(kSum) > allowed);
-    if (are_apart && !std::exchange(has_named_parameters_, true) && comm.rank() == 0) {
-      TORCH_WARN("gossamer: the ranks' parameters differ in step ", steps_,
-                 ", and averaged gradients never bring them together. Give all ranks the same optimiser, and call "
-                 "reset() after loading weights. The closure of L-BFGS must return average_loss(loss, weight)");
-    }
+    if (!are_apart) return;
+    throw Error(GOSS_ERR_MISMATCH,
+                "the ranks' parameters differ in step " + std::to_string(steps_) +
+                    ", and averaged gradients never bring them together. Give all ranks the same optimiser, and call "
+                    "reset() after loading weights. The closure of L-BFGS must return average_loss(loss, weight)");
   }
 
  private:
@@ -195,7 +196,6 @@ class DriftWatch {
   Graph last_graph_;
   std::map<const void*, Leaf> leaves_;
   bool has_named_strays_ = false;
-  bool has_named_parameters_ = false;
   std::deque<GradientHook> hooks_;
 };
 

@@ -331,6 +331,7 @@ GOSS_API goss_status goss_barrier(goss_comm* comm);
  * Errors:
  * - NUMERIC: this rank or a neighbour has NaN or Inf in its input. The model is unchanged.
  * - NUMERIC: the round itself has produced NaN or Inf. This rank has lost its model, unless the graph connects hosts.
+ * - ARGUMENT: under moniqua, neighbours' values are too far apart. This ends the communicator.
  * - ARGUMENT: the method or its step size does not work under on_failure=continue.
  * - UNSUPPORTED: the tensor has a lossy codec, but the method does not compress.
  * - UNSUPPORTED: the codec has dense_calls=, but the method makes no all-reduces.

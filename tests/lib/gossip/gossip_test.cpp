@@ -90,8 +90,7 @@ TEST_CASE("choco diverges if the step size is too large, as theory has it, and n
   CHECK(left("choco:gamma=auto") < 0.5);
 }
 
-TEST_CASE(
-    "moniqua's error is at most delta·B if neighbours differ by less than theta; beyond theta the result is wrong") {
+TEST_CASE("moniqua's error is at most delta·B if neighbours differ by less than theta") {
   constexpr double kTheta = 2;
   for (const int bits : {1, 2, 4, 8, 16}) {
     const double circle = 2 * kTheta / (1 - std::ldexp(1.0, -bits));
@@ -104,21 +103,34 @@ TEST_CASE(
       std::vector<float> model(1000);
       std::vector<double> middle(1000);
       for (std::size_t i = 0; i < 1000; ++i) {
-        const double apart = (i == 999 ? 1.3 : 0.999 * std::sin(static_cast<double>(i))) * kTheta;
+        const double apart = 0.999 * std::sin(static_cast<double>(i)) * kTheta;
         const double centre = 100 * static_cast<double>(base[i]);
         model[i] = static_cast<float>(centre + (rank == 0 ? -apart / 2 : apart / 2));
         middle[i] = centre;
       }
       ok(goss_mix(tensor.get(), model.data()), "mix");
-      for (std::size_t i = 0; i < 999; ++i) {
+      for (std::size_t i = 0; i < 1000; ++i) {
         // The model moves by half of the difference between two decoded values, each off by at most `error`.
         const double off = std::abs(static_cast<double>(model[i]) - middle[i]);
         expect(off <= error + 1e-4, bits, " bits: element ", i, " is off by ", off, ", allowed ", error);
       }
-      if (bits > 2) {
-        const double off = std::abs(static_cast<double>(model[999]) - middle[999]);
-        expect(off > kTheta / 2, "a difference above theta cannot be told, but is off by ", off, " only");
-      }
+    });
+  }
+}
+
+TEST_CASE("moniqua refuses neighbours whose values it would take for others") {
+  // The second pair is as many turns too high as too low.
+  for (const auto& [first, second] : {std::pair(2.6F, 0.0F), std::pair(4.0F, -4.0F), std::pair(0.0F, 1e20F)}) {
+    const std::array apart = {first, second};
+    ThreadGroup group(2);
+    run_ranks(2, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, "transport=inproc log=error mixing=moniqua:theta=2");
+      const TensorHandle tensor = make_tensor(comm.get(), "w", {1000}, "identity");
+      std::vector<float> model(1000);
+      if (rank == 1) std::ranges::copy(apart, model.begin() + 500);
+      const goss_status status = goss_mix(tensor.get(), model.data());
+      expect(status != GOSS_OK && std::string(goss_last_error()).find("theta=2") != std::string::npos, "status ",
+             status, ": ", goss_last_error());
     });
   }
 }

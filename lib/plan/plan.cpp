@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "compress/kernels/kernels.hpp"
 #include "lib/collectives/gather_broadcast.hpp"
 #include "lib/gossip/registry.hpp"
 #include "lib/plan/device/device_magnitude.hpp"
@@ -198,6 +199,7 @@ Task Plan::sum_bucket_in_turn(std::byte* data, CallHeader header) {
 bool Plan::try_at_once(const SumRequest& request) {
   if (unregistered_) begin_unregistered(request.number);
   if (request.refusal || has_loaded() || (unregistered_ && !unregistered_->is_next())) return false;
+  if (!may_begin(request)) return false;
   if (!unregistered_) {
     const NormWatch::Look look = look_in(collectives_);
     const auto of_sample = [&](Sample sample) { return magnitude_of(request, sample); };
@@ -279,8 +281,19 @@ Task Plan::sum_with_carried(SumRequest request) {
   state_.carried.clear();
 }
 
+/// NaN and Inf leave a tensor with a lossy codec as it was, wherever its ranks are. A codec looks at the values before
+/// it takes them, but the ranks of a host would have summed them by then. Outer steps have rules of their own.
+bool Plan::may_begin(const SumRequest& request) const noexcept {
+  if (!looks_first_ || request.device || request.refusal || request.is_agreed) return true;
+  return (request.op != Op::sum && request.op != Op::mean) || kernels::all_finite(shape_.dtype, {request.data, bytes_});
+}
+
 Task Plan::sum(const SumRequest& request) {
-  if (!local_) return network_.all_reduce(request, header_of(request));
+  if (!local_) {
+    CallHeader header = header_of(request);
+    header.is_finite = may_begin(request);
+    return network_.all_reduce(request, header);
+  }
   if (local_->gpu() == nullptr || request.device) return sum_by_levels(request);
   if (local_->uploads() && !request.refusal) return sum_uploaded(request);
   return local_->sum_host_data(request.data, header_of(request), state_);
@@ -296,6 +309,7 @@ Task Plan::sum_by_levels(SumRequest request) {
   std::byte* const data = request.data;
   CallHeader header = header_of(request);
   header.by_nccl = local_->gpu() != nullptr;
+  header.is_finite = header.by_nccl || may_begin(request);
   co_await local_->prepare(data);
   co_await local_->headers().run(call_, header);
   state_.mark_told(local_->headers().any_resets_codec());

@@ -203,6 +203,7 @@ class Plan {
   [[nodiscard]] NetworkLevel::Setup network_setup(std::uint32_t dense_calls);
   void begin_unregistered(std::uint64_t number);
   [[nodiscard]] CallHeader header_of(const SumRequest& request) const noexcept;
+  [[nodiscard]] bool may_begin(const SumRequest& request) const noexcept;
   void watch_norm(const SumRequest& request);
   void prepare_magnitudes(const DeviceAllocation& place);
   Task sum(const SumRequest& request);
@@ -237,6 +238,9 @@ class Plan {
   NetworkLevel network_;
   std::unique_ptr<ShardedLevels> sharded_;  // It may be null. Otherwise network_ is empty, and makes no calls.
 
+  // See may_begin(). Under nonfinite=spread a refused call keeps neither its data nor its residual.
+  bool looks_first_ = registered_codec_ != "identity" && !unregistered_ && !team_.config.spreads_nonfinite &&
+                      (exact() ? team_.config.nonfinite_is_error : local_ != nullptr);
   CallHeader unregistered_header_;  // Calls without a tensor add only their op.
   // These are the two ways of try_at_once().
   MemorySum* in_memory_at_once_ = nullptr;

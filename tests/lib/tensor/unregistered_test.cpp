@@ -314,6 +314,32 @@ TEST_CASE("nonfinite=spread gives NaN everywhere on every rank, and leaves the r
   }
 }
 
+TEST_CASE("NaN changes neither the data nor the residual of a tensor with a lossy codec, wherever the ranks are") {
+  for (const char* node : {"off", "2", "on"}) {
+    for (const std::size_t count : {300U, 100000U}) {
+      INFO("node=", std::string(node), ", ", count, " values");
+      ThreadGroup group(4);
+      run_ranks(4, [&](int rank) {
+        const CommHandle comm = make_comm(group, rank, sentence(kInproc, "node=", node));
+        const TensorHandle tensor = make_tensor(comm.get(), "w", {count}, "int8");
+        for (std::size_t call = 0; call < 40; ++call) {
+          std::vector<float> data = input_of(rank, call, count);
+          if (call % 19 != 1) {
+            ok(goss_allreduce(tensor.get(), data.data(), GOSS_MEAN), "finite values");
+            continue;
+          }
+          if (rank == 1) data[7] = std::nanf("");
+          const std::vector<float> residual = residual_of(tensor.get(), count);
+          fails(goss_allreduce(tensor.get(), data.data(), GOSS_MEAN), GOSS_ERR_NUMERIC, {"NaN"}, "NaN");
+          if (rank == 1 && std::isnan(data[7])) data[7] = value_of(rank, call, 7);
+          expect(data == input_of(rank, call, count), "the data have changed");
+          expect(residual_of(tensor.get(), count) == residual, "the residual has changed");
+        }
+      });
+    }
+  }
+}
+
 TEST_CASE("refused calls block no later one, where hosts have different numbers of ranks") {
   constexpr std::size_t kCount = 20000;
   ThreadGroup group(3);

@@ -103,7 +103,12 @@ Task TensorSlot::spread_nonfinite(MutableBytes result, Task call) {
   } catch (const Error& error) {
     if (error.status() != Status::numeric) throw;
   }
+  spoil(result);
+}
+
+void TensorSlot::spoil(MutableBytes result) {
   data.spoil(result.data(), result.size());
+  if (is_registered) forget_gradients(*tensor);
 }
 
 // ---- Slots ----------------------------------------------------------------------------------------------------------

@@ -33,8 +33,10 @@ struct TensorSlot {
   void open(SumRequest& request, HostView::Order order);
   /// Brings the result of a call that has ended with `status` to device memory; see HostView::write_back().
   void close(Status status, ProgramStream* stream);
-  /// For nonfinite=spread: if the ranks refuse the call for NaN or Inf, all of `result` becomes NaN instead.
+  /// For nonfinite=spread: if the ranks refuse the call for NaN or Inf, `result` is spoilt instead.
   Task spread_nonfinite(MutableBytes result, Task call);
+  /// Sets all of `result` to NaN. A loss scaler answers with another scale, so the residual of the old one is dropped.
+  void spoil(MutableBytes result);
   [[nodiscard]] CoroutineHome& home() const noexcept { return tensor->home(); }
 
   Communicator* comm;

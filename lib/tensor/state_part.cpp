@@ -38,6 +38,15 @@ void StatePart::forget_carried() const {
   state.is_edited = true;
 }
 
+void forget_gradients(Tensor& tensor) {
+  if (tensor.exact()) return;
+  const StatePart part(tensor);
+  part.forget_residual();
+  if (part.state.codec().state().empty()) return;
+  part.state.reset_codec();
+  part.state.resets_codec = true;
+}
+
 void copy_residual(Tensor& tensor, std::span<float> out) {
   if (!tensor.role().bucket) return tensor.plan().residual_to_read().copy_to(out);
   std::ranges::fill(out, 0.0F);

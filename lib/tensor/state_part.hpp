@@ -33,6 +33,10 @@ struct StatePart {
   Tensor* mixed;  ///< Its gossip is saved with the tensor. A bucket's first tensor has the gossip of the vector.
 };
 
+/// Forgets what the tensor's all-reduces remember of past gradients: the residual, and on all ranks the codec's memory.
+/// One rank alone may call this function.
+void forget_gradients(Tensor& tensor);
+
 // The next functions do not seal a bucket, which has no residual before its first call.
 
 /// Writes a value for each element: what the tensor's all-reduces have kept or carry.

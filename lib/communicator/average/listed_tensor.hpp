@@ -37,8 +37,8 @@ class ListedTensor {
   [[nodiscard]] Verdict look() const noexcept;
   /// The factor 0 gives zeros, whatever the values are.
   void scale(double factor);
-  /// Sets all values to NaN.
-  void spoil() const { slot_->data.spoil(values_, values().size()); }
+  /// See TensorSlot::spoil().
+  void spoil() const { slot_->spoil(values()); }
 
  private:
   TensorSlot* slot_;

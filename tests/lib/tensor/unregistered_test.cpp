@@ -290,8 +290,8 @@ TEST_CASE("goss_request_notify calls its function once, before goss_wait returns
   });
 }
 
-TEST_CASE("nonfinite=spread gives NaN everywhere on every rank, and leaves the residual as it was") {
-  for (const std::string codec : {"identity", "int8", "topk:ratio=0.1,ef=on"}) {
+TEST_CASE("nonfinite=spread gives NaN everywhere on every rank, and drops the residual of the old loss scale") {
+  for (const std::string codec : {"identity", "int8", "topk:ratio=0.1,ef=on", "dgc", "sgc"}) {
     for (const float bad : {std::nanf(""), std::numeric_limits<float>::infinity()}) {
       ThreadGroup group(3);
       run_ranks(3, [&](int rank) {
@@ -300,15 +300,13 @@ TEST_CASE("nonfinite=spread gives NaN everywhere on every rank, and leaves the r
         std::vector<float> data = input_of(rank, 0, 1000);
         ok(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), "finite");
         expect(std::isfinite(data[0]), codec, ": a finite sum became ", data[0]);
-        std::vector<float> residual(1000);
-        std::vector<float> later(1000);
-        ok(goss_tensor_residual(tensor.get(), residual.data()), "residual");
         data = input_of(rank, 1, 1000);
         if (rank == 1) data[700] = bad;
         ok(goss_allreduce(tensor.get(), data.data(), GOSS_MEAN), codec);
         for (const float value : data) expect(std::isnan(value), codec, ": ", value, " is not NaN");
-        ok(goss_tensor_residual(tensor.get(), later.data()), "residual");
-        expect(later == residual, codec, ": the residual has changed");
+        data.assign(1000, 0);
+        ok(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), "zeros");
+        expect(data == std::vector<float>(1000), codec, ": earlier gradients are in a sum of zeros");
       });
     }
   }

@@ -3,6 +3,7 @@
 #include <cstdlib>
 #include <exception>
 
+#include "base/number.hpp"
 #include "lib/config/rules.hpp"
 #include "lib/plan/tensor_memory.hpp"
 #include "lib/team/further_connections.hpp"
@@ -24,17 +25,13 @@ void expect_memory(const Team& team, std::span<const std::uint64_t> capacities, 
        size_in_words(installed), ": take a smaller capacity");
 }
 
-/// Released programs keep their batches, so the seed cannot come from the launcher. One process of a job warns.
-void warn_of_equal_samples(const Team& team, const PoolSpec& spec) {
-  if (team.size > 1 || spec.keeps_newest || team.config.changed.contains("seed")) return;
+/// Each rank has random streams of its own. Where a communicator has one rank, the launcher tells the processes apart.
+std::uint32_t rank_for_sampling(const Team& team) {
+  if (team.size > 1) return static_cast<std::uint32_t>(team.rank);
   for (const char* const name : {"RANK", "OMPI_COMM_WORLD_RANK", "PMI_RANK", "PMIX_RANK", "SLURM_PROCID"}) {
-    const char* const rank = std::getenv(name);
-    if (rank == nullptr) continue;
-    if (std::string_view(rank) != "1") return;
-    return team.warn_once(
-        "pools on communicators of one rank keep the rows of the same steps in all processes: give each process's "
-        "communicator another seed=");
+    if (const char* const rank = std::getenv(name)) return parse_number<std::uint32_t>(rank).value_or(0);
   }
+  return 0;
 }
 
 std::vector<int> peers_in(const std::vector<DealHop>& hops) {
@@ -51,7 +48,7 @@ Pool::Pool(Communicator& comm, std::uint32_t number, FunctionRef<PoolSpec()> spe
   const Team& team = comm.team();
   expect_allowed(Refused::pool, {team.config});
   const auto random = [&](std::uint32_t use) {
-    return RandomStream{team.config.seed, 2 * number + use, static_cast<std::uint32_t>(team.rank) + 1};
+    return RandomStream{team.config.seed, 2 * number + use, rank_for_sampling(team) + 1};
   };
   PoolRanks ranks;
   {
@@ -69,7 +66,6 @@ Pool::Pool(Communicator& comm, std::uint32_t number, FunctionRef<PoolSpec()> spe
     all_to_all_.emplace(std::move(hops), random(1), team.engine->memory(), spec_.row_bytes);
   }
   reset(0);
-  warn_of_equal_samples(team, spec_);
   const std::string name = sentence("pool #", number + 1);
   slot_ = &comm.create_tensor({name, {DType::float64, {0}}, "identity"});
   if (!spec_.is_stream) return;

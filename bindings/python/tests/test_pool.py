@@ -79,14 +79,16 @@ class Ranks(unittest.TestCase):
 
         run_threads(3, body, "timeout=60")
 
-    def test_pools_of_single_ranks_with_equal_seeds_get_one_warning(self):
+    def test_pools_of_single_ranks_keep_different_steps(self):
         program = """if True:
-            import os, sys, gossamer
-            with gossamer.Comm(sys.argv[1].format(os.environ["RANK"]), (0, 1, lambda mine: [mine])) as alone:
-                alone.pool(0.0, capacity=5), alone.pool(0.0, capacity=5)
+            import gossamer, numpy
+            with gossamer.Comm("", (0, 1, lambda mine: [mine])) as alone:
+                pool = alone.pool(0.0, capacity=5)
+                pool.add(numpy.arange(1000.0))
+                pool.deal()
+                print(numpy.unique(pool.draw(200)))
         """
-        for config, warnings in ("", 1), ("seed={}", 0):
-            self.assertEqual(sum(each.stderr.count("seed=") for each in run_processes(3, program, [config])), warnings)
+        self.assertEqual(len({each.stdout for each in run_processes(3, program)}), 3)
 
     def test_a_solver_gives_samples_and_gets_the_model(self):
         def body(comm):

@@ -190,7 +190,7 @@ void PoolStream::give(RowQueue& rows) {
       queued = queue.size();
     }
     make_progress();
-    watch_.note_drop(dropped, bound);
+    watch_.note_drop(dropped);
     if (spec_.queue_rows == 0) watch_.note_bytes(queued * spec_.row_bytes);
     if (rows.empty()) return;
     if (!has_waited) watch_.note_wait();

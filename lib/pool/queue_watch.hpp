@@ -7,7 +7,7 @@
 
 namespace gossamer {
 
-/// Counts what happens at the bound of a giver's queue, and says each thing once. Any thread may call the functions.
+/// Counts what happens at the bound of a giver's queue, and warns of slow trainers. Any thread may call the functions.
 class QueueWatch {
  public:
   static constexpr std::size_t kWarningBytes = std::size_t{64} << 20;
@@ -25,11 +25,7 @@ class QueueWatch {
     log_.warn("this rank's queue of rows is full, so it waits until the trainers take some. Add fewer rows, or let a ",
               "stream drop the oldest rows by when_full (docs/pool.md). goss_pool_query counts the waits");
   }
-  void note_drop(std::size_t rows, std::size_t bound) {
-    if (rows == 0 || dropped_rows_.fetch_add(rows) > 0) return;
-    log_.warn("this rank's queue of ", bound, " rows is full, so it drops the oldest rows, as when_full asks. To keep ",
-              "them, add fewer rows or raise queue_rows. goss_pool_query counts the dropped rows");
-  }
+  void note_drop(std::size_t rows) noexcept { dropped_rows_ += rows; }
 
   [[nodiscard]] std::uint64_t waits() const noexcept { return waits_; }
   [[nodiscard]] std::uint64_t dropped_rows() const noexcept { return dropped_rows_; }

@@ -160,9 +160,12 @@ typedef struct goss_samples {
  * test for convergence accepts. empty_loss=zero makes it 0.
  *
  * `model` is any number that tells the program's models apart, since each model has its own residuals. The library
- * registers tensors when it first meets a list with this number and these types and shapes, and keeps the tensors until
- * goss_free_lists or goss_comm_destroy. The arrays may move between calls. A list in which other arrays are exact is
- * another list, and other modes on another rank give MISMATCH on all ranks.
+ * registers tensors when it first meets a list with this number and these types and shapes. A list in which other
+ * arrays are exact is another list, and other modes on another rank give MISMATCH on all ranks. The library keeps the
+ * 64 most recent lists of each model, and 4096 in all, besides those of goss_tensors_of_arrays.
+ *
+ * The arrays may move between calls. Under the number 0, lists of the same shapes that take turns are told apart by
+ * their addresses, and each gets its own residuals (docs/reference/details/arrays.md).
  *
  * Collective and blocking. The rule for the order of calls and the errors are those of goss_average, but `count` may be
  * 0. Arrays that overlap give ARGUMENT on all ranks. Within a step the call gives UNSUPPORTED: pass the tensors of

@@ -93,11 +93,12 @@ void reduce_arrays(goss_comm& comm, const ArrayLists::Description& description, 
     const goss_array& array = arrays[description.place_of(call.entries.size())];
     call.entries.push_back({slot, static_cast<std::byte*>(array.data)});
   }
-  if (communicator.team().rank == 0) comm.array_lists.watch_sharing(slots, description, call.entries.front().data);
   call.places = description.places;
   call.overlapping = find_overlap(call.entries);
+  comm.array_lists.begin_call(description, call);
   communicator.post(call, Communicator::Form::blocking);
   communicator.wait(*slots.front());
+  comm.array_lists.count_call(*slots.front());
 }
 
 }  // namespace
@@ -126,6 +127,7 @@ goss_status goss_tensors_of_arrays(goss_comm* comm, int model, int count, const 
     const ArrayLists::Description description = description_of(model, count, arrays);
     if (count > 0) required(tensors, "tensors");
     const std::span<TensorSlot* const> slots = slots_of_list(*comm, description);
+    if (!slots.empty()) comm->array_lists.keep(description);
     std::fill_n(tensors, count, nullptr);
     for (std::size_t i = 0; i < slots.size(); ++i) {
       tensors[description.place_of(i)] = reinterpret_cast<goss_tensor*>(slots[i]);

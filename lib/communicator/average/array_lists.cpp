@@ -3,36 +3,30 @@
 #include "lib/communicator/average/average.hpp"
 
 namespace gossamer {
-namespace {
 
-// A program that has so many lists is likely to make new lists for as long as it runs.
-constexpr std::ptrdiff_t kManyListsOfModel = 16;
-constexpr std::size_t kManyLists = 1000;
-
-std::uint64_t hash_of_shapes(std::span<const ArrayLists::ArrayShape> shapes) noexcept {
-  return fnv1a(reinterpret_cast<const char*>(shapes.data()), shapes.size_bytes());
+ArrayLists::Key ArrayLists::key_of(const Description& list) noexcept {
+  return {list.model, fnv1a(reinterpret_cast<const char*>(list.shapes.data()), std::span(list.shapes).size_bytes())};
 }
 
-}  // namespace
-
 ArrayLists::~ArrayLists() {
-  for (const auto& [key, slots] : lists_) {
-    for (TensorSlot* const slot : slots) slot->comm->destroy_tensor(*slot);
+  for (const auto& [key, list] : lists_) {
+    for (TensorSlot* const slot : list.slots) slot->comm->destroy_tensor(*slot);
   }
 }
 
 std::span<TensorSlot* const> ArrayLists::find(const Description& list) {
   const std::lock_guard lock(mutex_);
-  const auto found = lists_.find({list.model, hash_of_shapes(list.shapes)});
-  return found == lists_.end() ? std::span<TensorSlot* const>() : found->second;
+  const auto found = lists_.find(key_of(list));
+  return found == lists_.end() ? std::span<TensorSlot* const>() : found->second.slots;
 }
 
 /// Other ranks may be in an average of a list that they know. So the ranks first compare the new list in an average.
+/// Its weights count the ranks that can do without the oldest list.
 std::span<TensorSlot* const> ArrayLists::add(Communicator& comm, const Description& list) {
-  const std::uint64_t hash = hash_of_shapes(list.shapes);
+  const Key key = key_of(list);
   std::vector<Registration> wanted;
   for (const auto& [dtype, is_exact, rows, columns] : list.shapes) {
-    const ArrayPlace place{list.model, hash, is_exact != 0};
+    const ArrayPlace place{list.model, key.second, is_exact != 0};
     Shape shape{static_cast<DType>(dtype), {rows, columns}};
     if (rows == 1) shape.dims = {columns};
     wanted.push_back({.name = sentence("array ", wanted.size(), " of ", place.name()),
@@ -40,12 +34,46 @@ std::span<TensorSlot* const> ArrayLists::add(Communicator& comm, const Descripti
                       .codec = place.is_exact ? "identity" : "",
                       .array = place});
   }
-  Average(comm).make_without_tensors({.entries = {}, .of_arrays = true, .announced = wanted, .places = list.places});
+  std::unique_lock lock(mutex_);
+  const std::optional<Key> oldest = list_to_evict(list.model);
+  const Samples vote{.weight = oldest && !lists_.at(*oldest).is_handed_out ? 1.0 : 0.0};
+  lock.unlock();
+  double votes = 0;
+  Average(comm).make_without_tensors(
+      {.entries = {}, .mine = vote, .total = &votes, .of_arrays = true, .announced = wanted, .places = list.places});
+  if (oldest) evict(*oldest, votes == comm.team().size);
   std::vector<TensorSlot*> slots = comm.create_tensors(wanted);
-  const std::lock_guard lock(mutex_);
-  const std::vector<TensorSlot*>& kept = lists_[{list.model, hash}] = std::move(slots);
-  if (comm.team().rank == 0 && !has_warned_) warn_of_growth(comm.team().log, list.model);
-  return kept;
+  lock.lock();
+  return (lists_[key] = {.slots = std::move(slots), .last_call = ++calls_}).slots;
+}
+
+/// The caller has locked mutex_.
+std::optional<ArrayLists::Key> ArrayLists::list_to_evict(int model) const {
+  const auto oldest_of = [](auto first, auto end, std::size_t most) -> std::optional<Key> {
+    std::size_t count = 0;
+    auto oldest = end;
+    for (auto each = first; each != end; ++each) {
+      if (each->second.is_kept) continue;
+      if (count++ == 0 || each->second.last_call < oldest->second.last_call) oldest = each;
+    }
+    return count >= most ? std::optional(oldest->first) : std::nullopt;
+  };
+  const std::optional<Key> of_model =
+      oldest_of(lists_.lower_bound({model, 0}), lists_.upper_bound({model, UINT64_MAX}), kMaxListsOfModel);
+  return of_model || lists_.size() < kMaxLists ? of_model : oldest_of(lists_.begin(), lists_.end(), kMaxLists);
+}
+
+void ArrayLists::evict(Key key, bool do_all_agree) {
+  std::vector<TensorSlot*> slots;
+  {
+    const std::lock_guard lock(mutex_);
+    const auto found = lists_.find(key);
+    if (found == lists_.end()) return;
+    found->second.is_kept = !do_all_agree || found->second.is_handed_out;
+    if (found->second.is_kept) return;
+    slots = std::move(lists_.extract(found).mapped().slots);
+  }
+  for (TensorSlot* const slot : slots) slot->comm->destroy_tensor(*slot);
 }
 
 void ArrayLists::free(int model) {
@@ -54,45 +82,29 @@ void ArrayLists::free(int model) {
     const std::lock_guard lock(mutex_);
     const auto first = lists_.lower_bound({model, 0});
     const auto end = lists_.upper_bound({model, UINT64_MAX});
-    for (auto list = first; list != end; ++list) slots.insert(slots.end(), list->second.begin(), list->second.end());
+    for (auto list = first; list != end; ++list)
+      slots.insert(slots.end(), list->second.slots.begin(), list->second.slots.end());
     for (const TensorSlot* const slot : slots) slot->comm->tensors().expect_idle(*slot);
-    for (const TensorSlot* const slot : slots) first_calls_.erase(slot);
     lists_.erase(first, end);
   }
   for (TensorSlot* const slot : slots) slot->comm->destroy_tensor(*slot);
 }
 
-/// Two lists take turns if a list of model 0 returns to its first address after another address.
-void ArrayLists::watch_sharing(std::span<TensorSlot* const> slots, const Description& list, const void* address) {
-  if (std::ranges::all_of(slots, [](const TensorSlot* slot) { return slot->tensor->exact(); })) return;
+void ArrayLists::keep(const Description& list) {
   const std::lock_guard lock(mutex_);
-  FirstCall& first = first_calls_.try_emplace(slots.front(), FirstCall{address, list.places}).first->second;
-  first.has_left_address |= address != first.address;
-  const bool takes_turns = list.model == 0 && first.has_left_address && address == first.address;
-  if ((!takes_turns && list.places == first.places) || std::exchange(has_warned_of_sharing_, true)) return;
-  const Log& log = slots.front()->comm->team().log;
-  if (takes_turns) {
-    log.warn("goss_allreduce_arrays gets lists of the same shapes from several addresses in turn, all as model 0. ",
-             "Different layers or models would get each other's residuals: give each list its own `model`. If one ",
-             "list only moves, any other number than 0 spares this warning");
-  } else {
-    log.warn("goss_allreduce_arrays gets arrays of the same shapes at other places in the list of model ", list.model,
-             ", since other arrays are absent or not allocated. Different arrays would get each other's residuals: ",
-             "give each choice of arrays its own `model`");
-  }
+  lists_.at(key_of(list)).is_handed_out = true;
 }
 
-/// The caller has locked mutex_.
-void ArrayLists::warn_of_growth(const Log& log, int model) {
-  const std::ptrdiff_t of_model =
-      std::distance(lists_.lower_bound({model, 0}), lists_.upper_bound({model, UINT64_MAX}));
-  has_warned_ = of_model >= kManyListsOfModel || lists_.size() >= kManyLists;
-  if (!has_warned_) return;
-  log.warn("goss_allreduce_arrays has met ",
-           of_model >= kManyListsOfModel ? sentence(of_model, " different lists of model ", model)
-                                         : sentence(lists_.size(), " different lists"),
-           ". Each list keeps its own memory and residuals. Give each model one number and lasting shapes, or call ",
-           "goss_free_lists when a model's shapes change");
+void ArrayLists::begin_call(const Description& list, const AverageList& call) {
+  if (std::ranges::all_of(call.entries, [](const auto& entry) { return entry.slot->tensor->exact(); })) return;
+  const std::lock_guard lock(mutex_);
+  lists_.at(key_of(list)).residuals.hand_to(call, list.model != 0);
+}
+
+void ArrayLists::count_call(const TensorSlot& first) {
+  const std::lock_guard lock(mutex_);
+  const auto found = lists_.find({first.array->model, first.array->shapes});
+  if (found != lists_.end()) found->second.last_call = ++calls_;
 }
 
 }  // namespace gossamer

@@ -2,15 +2,17 @@
 
 #include <map>
 #include <mutex>
+#include <optional>
 #include <span>
 #include <vector>
 
+#include "lib/communicator/average/shared_residuals.hpp"
 #include "lib/communicator/communicator.hpp"
 
 namespace gossamer {
 
 /// Owns the tensors of goss_allreduce_arrays: those of each model and each list of shapes that the program has passed.
-/// Any thread may call the member functions.
+/// The lists that have been idle for longest make room for new ones. Any thread may call the member functions.
 class ArrayLists {
  public:
   /// A vector has one row. Saved states depend on the bytes of this struct.
@@ -32,35 +34,46 @@ class ArrayLists {
     }
   };
 
+  static constexpr std::size_t kMaxListsOfModel = 64;
+  static constexpr std::size_t kMaxLists = 4096;
+
   ArrayLists() = default;
   /// The communicator must still exist.
   ~ArrayLists();
   ArrayLists(ArrayLists&&) = delete;
 
-  /// The span is empty if the list is new, and otherwise stays valid until the list is freed.
+  /// The span is empty if the list is new, and otherwise stays valid until the list is freed or evicted.
   [[nodiscard]] std::span<TensorSlot* const> find(const Description& list);
   /// Collective. Registers the tensors of a new list, which is not empty.
   std::span<TensorSlot* const> add(Communicator& comm, const Description& list);
   /// Destroys the tensors of all lists of a model. Throws `argument`, and destroys nothing, if a tensor is busy.
   void free(int model);
-  /// Warns once if different arrays may share the residuals of `slots`. `address` is that of the first array.
-  void watch_sharing(std::span<TensorSlot* const> slots, const Description& list, const void* address);
+  // The next functions take a list that has been added.
+
+  /// The program has handles to the list's tensors, so only free() may destroy them.
+  void keep(const Description& list);
+  /// Comes before each call, and gives the tensors the residuals of the call's arrays.
+  void begin_call(const Description& list, const AverageList& call);
+  /// Comes after a call that has succeeded. All ranks have these calls in the same order.
+  void count_call(const TensorSlot& first);
 
  private:
-  /// How the program has passed a list in its first call.
-  struct FirstCall {
-    const void* address;
-    std::vector<int> places;
-    bool has_left_address = false;
+  using Key = std::pair<int, std::uint64_t>;  // It has the fields of ArrayPlace.
+  struct List {
+    std::vector<TensorSlot*> slots;
+    std::uint64_t last_call = 0;
+    bool is_handed_out = false;  // by this rank
+    bool is_kept = false;        // The ranks know that one of them has handed the list out.
+    SharedResiduals residuals{};
   };
 
-  void warn_of_growth(const Log& log, int model);
+  [[nodiscard]] static Key key_of(const Description& list) noexcept;
+  [[nodiscard]] std::optional<Key> list_to_evict(int model) const;
+  void evict(Key key, bool do_all_agree);
 
-  std::mutex mutex_;                                                         // This mutex guards the next fields.
-  std::map<std::pair<int, std::uint64_t>, std::vector<TensorSlot*>> lists_;  // The key has the fields of ArrayPlace.
-  bool has_warned_ = false;
-  std::map<const TensorSlot*, FirstCall> first_calls_;  // The key is a list's first tensor.
-  bool has_warned_of_sharing_ = false;
+  std::mutex mutex_;  // This mutex guards the next fields.
+  std::map<Key, List> lists_;
+  std::uint64_t calls_ = 0;
 };
 
 }  // namespace gossamer

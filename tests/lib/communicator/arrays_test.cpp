@@ -197,14 +197,14 @@ TEST_CASE("what compressed sums and means of arrays lack is in the residuals of 
       std::vector<std::vector<double>> owed(2 * kRanks, std::vector<double>(2000));
       on_ranks(kRanks, sentence("transport=inproc log=error ", way, " codec=", codec), [&](int rank, goss_comm* comm) {
         const TensorHandle unused = make_tensor(comm, "of the program", {40, 50}, "");
-        const std::array tensors = {List(kLayer, 0, 0).tensors(comm, 0), List(kLayer, 0, 0).tensors(comm, 1)};
+        const std::array tensors = {List(kLayer, 0, 0).tensors(comm, 1), List(kLayer, 0, 0).tensors(comm, 2)};
         for (int call = 0; call < 6; ++call) {
           const auto model = static_cast<std::size_t>(call % 2);
           const goss_op op = model == 0 ? GOSS_MEAN : GOSS_SUM;
           Weights weights = unequal(kRanks, 1 + 100 * call);
           std::rotate(weights.begin(), weights.begin() + call / 2, weights.end());
           List list(kLayer, rank, call, weights[static_cast<std::size_t>(rank)]);
-          ok(list.reduce(comm, op, call % 2), "goss_allreduce_arrays");
+          ok(list.reduce(comm, op, 1 + call % 2), "goss_allreduce_arrays");
           std::vector<double>& mine = owed[model * kRanks + static_cast<std::size_t>(rank)];
           const std::vector<double> wanted = plain_results(kLayer, weights, call, op)[1];
           for (std::size_t i = 0; i < mine.size(); ++i) mine[i] += (wanted[i] - list.values[1][i]) / kRanks;
@@ -359,38 +359,66 @@ TEST_CASE("a sum that is too large for its array's type is an error, or is sprea
   });
 }
 
-TEST_CASE("lists that keep changing give one warning, and many lasting models give none") {
-  const auto warnings = [](int lists, const std::function<std::pair<int, std::size_t>(int)>& model_and_length) {
-    const CapturedStderr captured;
-    on_ranks(2, kHosts, [&](int rank, goss_comm* comm) {
-      for (int call = 0; call < lists; ++call) {
-        const auto [model, length] = model_and_length(call);
-        ok(List({{nullptr, GOSS_FLOAT32, 1, length}}, rank, 0).reduce(comm, GOSS_SUM, model), "goss_allreduce_arrays");
-      }
-    });
-    return occurrences(captured.text(), "different lists");
-  };
-  CHECK(warnings(40, [](int call) { return std::pair(0, call); }) == 1);
-  CHECK(warnings(1100, [](int call) { return std::pair(call, 1); }) == 1);
-  CHECK(warnings(1100, [](int call) { return std::pair(call % 200, call % 400 / 200); }) == 0);
+TEST_CASE("lists that keep changing need bounded memory, and lists in use or in the program's hands stay") {
+  on_ranks(2, kHosts + "codec=topk:ratio=0.1", [](int rank, goss_comm* comm) {
+    const Shapes held = {{nullptr, GOSS_FLOAT32, 1, 1500}};
+    for (const int model : {1, 2}) ok(List(held, rank, 0).reduce(comm, GOSS_SUM, model), "a list to hold");
+    const std::vector<goss_tensor*> handles = rank == 1 ? List(held, rank, 0).tensors(comm, 1) : decltype(handles)();
+    std::size_t tensors_halfway = 0;
+    for (std::size_t call = 0; call < 200; ++call) {
+      ok(List({{nullptr, GOSS_FLOAT32, 1, 2000 + call}}, rank, 0).reduce(comm, GOSS_SUM, 1), "a new list");
+      std::array lasting = {List(kLayer, rank, 0), List(kLayer, rank, 0)};
+      for (const int model : {1, 2}) ok(lasting[model == 1 ? 0 : 1].reduce(comm, GOSS_SUM, model), "a lasting list");
+      expect(lasting[0].bytes() == lasting[1].bytes(), "a list in use has lost its residual in call ", call);
+      if (call == 100) tensors_halfway = occurrences(describe(comm), "tensor '");
+    }
+    expect(tensors_halfway > 0 && occurrences(describe(comm), "tensor '") == tensors_halfway, "the lists grow");
+    std::array again = {List(held, rank, 1), List(held, rank, 1)};
+    for (const int model : {1, 2}) ok(again[model == 1 ? 0 : 1].reduce(comm, GOSS_SUM, model), "the held list");
+    expect(again[0].bytes() == again[1].bytes(), "a list that one rank holds has lost its residual");
+    expect(rank == 0 || List(held, rank, 0).tensors(comm, 1) == handles, "the handles have changed");
+  });
 }
 
-TEST_CASE("two layers that would share residuals under the default model give one warning") {
-  const auto warnings = [](const std::string& codec, int first_model, int second_model) {
-    const CapturedStderr captured;
-    on_ranks(2, sentence(kHosts, " codec=", codec), [&](int rank, goss_comm* comm) {
-      List first({{nullptr, GOSS_FLOAT32, 1, 5000}}, rank, 0);
-      List second({{nullptr, GOSS_FLOAT32, 1, 5000}}, rank, 1);
-      for (int step = 0; step < 3; ++step) {
-        ok(first.reduce(comm, GOSS_MEAN, first_model), "goss_allreduce_arrays");
-        ok(second.reduce(comm, GOSS_MEAN, second_model), "goss_allreduce_arrays");
-      }
-    });
-    return occurrences(captured.text(), "each other's residuals");
-  };
-  CHECK(warnings("int8", 0, 0) == 1);
-  CHECK(warnings("int8", 0, 1) == 0);
-  CHECK(warnings("identity", 0, 0) == 0);
+// Error feedback keeps the sum of a layer's results near the sum of its inputs. The first round tells the layers apart.
+TEST_CASE("layers of one shape that take turns under one number each get their own gradients") {
+  constexpr std::size_t kCount = 2000;
+  constexpr int kRounds = 100;
+  for (const char* way : {"node=off", "node=2", "node=off granularity=model"}) {
+    for (const bool by_places : {false, true}) {
+      on_ranks(4, sentence("transport=inproc codec=topk:ratio=0.2 ", way), [&](int, goss_comm* comm) {
+        const std::array scales = {1.0, 1e-3, 30.0};
+        const std::vector<float> input = normal_values(1, 0, 0, kCount);
+        std::vector<std::vector<float>> layers(3, input);
+        std::vector<std::vector<double>> lacking(3, std::vector<double>(kCount));
+        for (int round = 0; round <= kRounds; ++round) {
+          for (std::size_t layer = 0; layer < 3; ++layer) {
+            for (std::size_t i = 0; i < kCount; ++i) layers[layer][i] = static_cast<float>(scales[layer] * input[i]);
+            Shapes arrays(3, {nullptr, GOSS_FLOAT32, 1, kCount, GOSS_ARRAY_ABSENT});
+            arrays[by_places ? layer : 0] = {layers[layer].data(), GOSS_FLOAT32, 1, kCount};
+            ok(goss_allreduce_arrays(comm, by_places ? 3 : 0, 3, arrays.data(), GOSS_MEAN, nullptr, nullptr), "a layer");
+            for (std::size_t i = 0; round > 0 && i < kCount; ++i)
+              lacking[layer][i] += (input[i] - layers[layer][i] / scales[layer]) / kRounds;
+          }
+        }
+        for (const std::vector<double>& each : lacking) {
+          const double error = std::sqrt(std::inner_product(each.begin(), each.end(), each.begin(), 0.0) / kCount);
+          expect(error < 0.1, "a layer's mean result is off by ", error);
+        }
+      });
+    }
+  }
+}
+
+TEST_CASE("a list that moves to new addresses keeps its residuals") {
+  on_ranks(2, kHosts + "codec=topk:ratio=0.1", [](int rank, goss_comm* comm) {
+    std::vector<List> lists;
+    lists.reserve(10);
+    for (int call = 0; call < 5; ++call) {
+      for (const int model : {0, 1}) ok(lists.emplace_back(kLayer, rank, call).reduce(comm, GOSS_SUM, model), "a call");
+      expect(lists.back().bytes() == lists[lists.size() - 2].bytes(), "other bits in call ", call);
+    }
+  });
 }
 
 TEST_CASE("an exact array keeps the digits of float64 beside a compressed array, wherever the codec comes from") {
@@ -418,7 +446,7 @@ TEST_CASE("an exact array keeps the digits of float64 beside a compressed array,
   expect_exact("node=off");
 }
 
-TEST_CASE("absent arrays change no tensor, and arrays that change their places under a codec give one warning") {
+TEST_CASE("absent arrays change no tensor, also where the others change their places") {
   for (const bool moves : {false, true}) {
     const CapturedStderr captured;
     on_ranks(2, kHosts + "codec=int8", [&](int rank, goss_comm* comm) {
@@ -435,7 +463,7 @@ TEST_CASE("absent arrays change no tensor, and arrays that change their places u
         for (std::size_t i = 0; i < 3; ++i) expect((list.bytes()[i] != before[i]) == (i == place), "array ", i);
       }
     });
-    CHECK(occurrences(captured.text(), "at other places") == (moves ? 1 : 0));
+    CHECK(captured.text().empty());
   }
 }
 
@@ -473,17 +501,6 @@ TEST_CASE("a freed list begins anew with the bits of its first call, and other m
       expect(result_of(10) != first, "another model has lost its residuals");
     });
   }
-}
-
-TEST_CASE("a growing list that is freed gives no warning") {
-  const CapturedStderr captured;
-  on_ranks(2, kWays[0], [](int, goss_comm* comm) {
-    for (std::size_t side = 1; side < 40; ++side) {
-      expect_exact_call(comm, {{nullptr, GOSS_FLOAT64, side, side}}, {1, 2}, GOSS_SUM);
-      ok(goss_free_lists(comm, 0), "goss_free_lists");
-    }
-  });
-  CHECK(captured.text().empty());
 }
 
 TEST_CASE("a list that only one rank has freed is a mismatch, and a busy list is not freed") {

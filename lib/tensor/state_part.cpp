@@ -39,7 +39,6 @@ void StatePart::forget_carried() const {
 }
 
 void forget_gradients(Tensor& tensor) {
-  if (tensor.exact()) return;
   const StatePart part(tensor);
   part.forget_residual();
   if (part.state.codec().state().empty()) return;

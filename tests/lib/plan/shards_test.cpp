@@ -386,10 +386,12 @@ TEST_CASE("NaN in one rank's input, or an overflow in one shard, gives NUMERIC o
     }
   }
   on_ranks(kUnequal, "node=2 nonfinite=spread", [](const Rank& me) {
+    const auto tensor = me.tensor("g", "int8");
     Floats data = me.gradient(0);
+    static_cast<void>(me.scatter(tensor, data));
     if (me.rank == 2) data.back() = kNaN;
-    for (const float each : me.scatter(me.tensor("g", "int8"), data))
-      expect(std::isnan(each), "nonfinite=spread gives ", each);
+    for (const float each : me.scatter(tensor, data)) expect(std::isnan(each), "nonfinite=spread gives ", each);
+    for (const float each : me.scatter(tensor, Floats(data.size()))) expect(each == 0, "an old residual gives ", each);
   });
 }
 

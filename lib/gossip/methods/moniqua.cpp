@@ -24,8 +24,8 @@ constexpr std::size_t kChunk = 65536;  // values in a message
 /// remembered between rounds.
 ///
 /// In other words, the real numbers are wound around a circle of circumference B with 2^bits marks, and the code of a
-/// value is the number of the nearest mark: δ = 2^−(bits + 1). A message ends with a checksum of the whole turns that the
-/// codes leave out. So a receiver notices if it has taken a value for one of another turn.
+/// value is the number of the nearest mark: δ = 2^−(bits + 1). A message ends with a checksum of the whole turns,
+/// which the codes leave out. So a receiver notices if it has taken a value for one of another turn.
 class Moniqua final : public Mixer {
  public:
   Moniqua(double theta, unsigned bits, std::size_t count)

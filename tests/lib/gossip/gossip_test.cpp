@@ -128,9 +128,8 @@ TEST_CASE("moniqua refuses neighbours whose values it would take for others") {
       const TensorHandle tensor = make_tensor(comm.get(), "w", {1000}, "identity");
       std::vector<float> model(1000);
       if (rank == 1) std::ranges::copy(apart, model.begin() + 500);
-      const goss_status status = goss_mix(tensor.get(), model.data());
-      expect(status != GOSS_OK && std::string(goss_last_error()).find("theta=2") != std::string::npos, "status ",
-             status, ": ", goss_last_error());
+      expect(goss_mix(tensor.get(), model.data()) != GOSS_OK, "the round has succeeded");
+      expect(std::string(goss_last_error()).find("theta=2") != std::string::npos, goss_last_error());
     });
   }
 }

@@ -29,6 +29,15 @@ std::vector<float> model_of(std::string_view pattern, int rank, bool alike) {
   return make_input(pattern, kCount, alike ? 7 : 7 + static_cast<std::uint32_t>(rank));
 }
 
+/// Whether moniqua may refuse the ranks' different models, under the theta=12 of every_method().
+bool may_wrap(std::string_view pattern) {
+  for (int rank = 0; rank < 3; ++rank) {
+    if (std::ranges::any_of(model_of(pattern, rank, false), [](float value) { return std::abs(value) > 6; }))
+      return true;
+  }
+  return false;
+}
+
 void mix(const Setting& setting) {
   INFO(described(setting, 3));
   ThreadGroup group(3);
@@ -38,6 +47,7 @@ void mix(const Setting& setting) {
                                           " mixing=" + setting.mixing + " " + setting.more);
     for (const std::string_view pattern : kPatterns) {
       for (const bool alike : {true, false}) {
+        if (!alike && setting.mixing.starts_with("moniqua") && may_wrap(pattern)) continue;
         const std::string name = sentence("'", std::string(pattern), alike ? "', alike" : "'");
         const TensorHandle tensor = make_tensor(comm.get(), name, {kRows, kColumns}, setting.codec);
         std::vector<float> model = model_of(pattern, rank, alike);

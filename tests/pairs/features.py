@@ -136,6 +136,12 @@ LEARNING_CODECS = "powersgd", "lowrank", "gradzip", "gradiveq", "oktopk", "varia
 #: The result of these jobs' all-reduces is the sign of the majority, and no mean.
 VOTES = "codec=signsgd|signum call!=mix|push|Gossip"
 
+#: These codecs are coarse and biased, and need the error feedback that a call without a tensor lacks.
+WITHOUT_FEEDBACK = (
+    "call=comm.allreduce codec=efsign|onebit|3lc|int4|thc|topk|threshold|aji|dgc|sgc|variance|stc|qsparse|gtopk|oktopk"
+    "|strom|dryden|sketchml|randomk|randomblock|sketch"
+)
+
 #: These features delay, distort or amplify the updates, so their user chooses the learning rate anew.
 LOWER_RATE = "codec codec!=identity", "every", "late", "outer outer!=none"
 

@@ -102,7 +102,7 @@ class Trial:
                 yield f"observers change nothing when {trouble.name}", functools.partial(self.only_observes, trouble)
         for key in _keys(self.job, features.Acts):
             yield effect_of(key), functools.partial(self.has_effect, key)
-        if not self.run(self.job, self.short).is_doubted:
+        if not self.run(self.job, self.short).is_doubted and not self.job.matches(features.WITHOUT_FEEDBACK):
             yield "learns", self.learns
             if runs.call_of(self.job).has_own_model and self.job.ranks > 1:
                 yield "comes together", self.comes_together

@@ -26,7 +26,7 @@ PLACEMENTS = {
 STRIKES_AT = 2  # the step before which a trouble strikes
 _REFUSALS = gossamer.Status.ARGUMENT, gossamer.Status.UNSUPPORTED
 _IDLE = re.compile(r"(?:warn|info): (.*) (?:has no effect|have no effect|does not guard)")
-_DOUBT = re.compile(r"warn: (?:(?:mixing|outer)=\S+|goss_comm_allreduce .*) may not converge")
+_DOUBT = re.compile(r"warn: (?:mixing|outer)=\S+ may not converge")
 #: What describe() only repeats from the configuration, and what it measures.
 _NO_CHOICE = re.compile(r"^(config|topology|links|codecs|chosen):.*|port \d+|(?<=\d):\d+|round trips? .*? [mu]s", re.M)
 
@@ -96,7 +96,7 @@ class Run:
 
     @property
     def is_doubted(self):
-        """Whether the library has warned that a method, an outer optimiser or a call may not converge."""
+        """Whether the library has warned that a method or an outer optimiser may not converge."""
         return bool(_DOUBT.search(self.log))
 
     @property

@@ -169,8 +169,7 @@ TEST_CASE("simulated ranks of a host sum in shared memory") {
   World({.ranks = 12, .ranks_per_host = 4}).run([](Rank& rank) {
     const Comm comm = rank.connect("");
     std::vector<float> values(300000, static_cast<float>(rank.number()));
-    check(
-        goss_comm_allreduce(comm.get(), values.data(), values.data(), values.size(), GOSS_FLOAT32, GOSS_SUM, ""));
+    check(goss_comm_allreduce(comm.get(), values.data(), values.data(), values.size(), GOSS_FLOAT32, GOSS_SUM, ""));
     CHECK(values == std::vector<float>(300000, 66));
     // A quarter of the 1.2 MB goes round three hosts.
     CHECK(rank.counts().bytes_sent == doctest::Approx(2.0 * 2 / 3 * 300000).epsilon(0.02));

@@ -233,19 +233,21 @@ module gossamer
       integer(c_int), value :: op
       type(goss_request), intent(out) :: request
     end function
-    integer(c_int) function c_average(count, tensors, data, weight) bind(c, name="goss_average")
+    integer(c_int) function c_average(count, tensors, data, mine, all) bind(c, name="goss_average")
       import
       integer(c_int), value :: count
       type(goss_tensor), intent(in) :: tensors(*)
       type(c_ptr) :: data(*) ! not intent(in), from which a compiler may conclude that the arrays stay as they are
-      real(c_double), intent(inout), target, optional :: weight
+      type(goss_samples), intent(in), optional :: mine
+      type(goss_samples), intent(inout), target, optional :: all
     end function
-    integer(c_int) function c_iaverage(count, tensors, data, weight, request) bind(c, name="goss_iaverage")
+    integer(c_int) function c_iaverage(count, tensors, data, mine, all, request) bind(c, name="goss_iaverage")
       import
       integer(c_int), value :: count
       type(goss_tensor), intent(in) :: tensors(*)
       type(c_ptr) :: data(*)
-      real(c_double), intent(inout), asynchronous, target, optional :: weight
+      type(goss_samples), intent(in), optional :: mine
+      type(goss_samples), intent(inout), asynchronous, target, optional :: all
       type(goss_request), intent(out) :: request
     end function
     integer(c_int) function c_tensor_create_sharded(comm, name, dtype, ndim, dims, rows, codec, tensor) &

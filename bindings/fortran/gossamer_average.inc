@@ -1,24 +1,27 @@
   ! Weighted means of lists of arrays. Part of the module `gossamer`, which includes this file.
 
-  recursive integer(c_int) function goss_average(tensors, arrays, weight) result(status)
+  recursive integer(c_int) function goss_average(tensors, arrays, mine, all) result(status)
     type(goss_tensor), intent(in) :: tensors(:)
     type(goss_array), intent(in) :: arrays(:)
-    real(c_double), intent(inout), target, optional :: weight
+    type(goss_samples), intent(in), optional :: mine
+    type(goss_samples), intent(inout), target, optional :: all
     status = expect_list(tensors, arrays)
-    if (status == GOSS_OK) status = c_average(size(tensors, kind=c_int), tensors, addresses_of(arrays), weight)
+    if (status == GOSS_OK) status = c_average(size(tensors, kind=c_int), tensors, addresses_of(arrays), mine, all)
   end function
 
-  ! `weight` is a pointer for the same reason as the argument of goss_array.
-  recursive integer(c_int) function goss_iaverage(tensors, arrays, request, weight) result(status)
+  ! `all` is a pointer for the same reason as the argument of goss_array.
+  recursive integer(c_int) function goss_iaverage(tensors, arrays, request, mine, all) result(status)
     type(goss_tensor), intent(in) :: tensors(:)
     type(goss_array), intent(in) :: arrays(:)
     type(goss_request), intent(out) :: request
-    real(c_double), pointer, intent(in), optional :: weight
-    real(c_double), pointer :: given
+    type(goss_samples), intent(in), optional :: mine
+    type(goss_samples), pointer, intent(in), optional :: all
+    type(goss_samples), pointer :: given
     given => null()
-    if (present(weight)) given => weight
+    if (present(all)) given => all
     status = expect_list(tensors, arrays)
-    if (status == GOSS_OK) status = c_iaverage(size(tensors, kind=c_int), tensors, addresses_of(arrays), given, request)
+    if (status /= GOSS_OK) return
+    status = c_iaverage(size(tensors, kind=c_int), tensors, addresses_of(arrays), mine, given, request)
   end function
 
   recursive function addresses_of(arrays) result(addresses)

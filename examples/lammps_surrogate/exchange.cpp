@@ -67,8 +67,8 @@ void GradientExchange::start(int layer, Arrays gradient, Eigen::Index atoms) {
   LayerTensors& on = layers_[static_cast<std::size_t>(layer)];
   goss_tensor* const tensors[] = {on.weight.get(), on.bias.get()};
   void* const data[] = {gradient.weight, gradient.bias};
-  on.atoms = static_cast<double>(atoms);
-  check(goss_iaverage(2, tensors, data, &on.atoms, &on.pending[0]), "average of a layer's gradient");
+  const goss_samples mine{static_cast<double>(atoms), 0};
+  check(goss_iaverage(2, tensors, data, &mine, nullptr, &on.pending[0]), "average of a layer's gradient");
 }
 
 void GradientExchange::mix(int layer, Arrays parameters) {

@@ -90,7 +90,6 @@ class GradientExchange {
   struct LayerTensors {
     TensorHandle weight, bias;
     goss_request* pending[2] = {nullptr, nullptr};  ///< An average has one request, and a mix has two.
-    double atoms = 0;                               ///< the weight of the pending average
   };
   [[nodiscard]] std::vector<goss_tensor*> tensors() const;
 

@@ -77,7 +77,8 @@ class Training {
       const Arrays gradient = network_.gradient(layer);
       goss_tensor* const tensors[] = {tensors_[first].get(), tensors_[first + 1].get()};
       void* const data[] = {gradient.weight, gradient.bias};
-      check(goss_iaverage(2, tensors, data, nullptr, &requests.emplace_back()));  // All batches have the same size.
+      // All batches have the same size.
+      check(goss_iaverage(2, tensors, data, nullptr, nullptr, &requests.emplace_back()));
     });
     check(goss_wait_all(static_cast<int>(requests.size()), requests.data()));
     check(goss_step_end(comm()));  // only now the gradients are the mean of all who live

@@ -247,14 +247,13 @@ GOSS_API goss_status goss_iallreduce(goss_tensor* tensor, void* data, goss_op op
 /* Replace data[i] by the weighted mean over all ranks, for `count` tensors of one communicator in one call
  * (docs/average.md). The tensors may have any types and codecs. Small uncompressed tensors travel as one message.
  *
- * *weight is this rank's weight, such as its number of samples, and becomes the sum of all weights. NULL stands for the
- * weight 1. A rank with weight 0 gets the mean, but its own data do not count and may be anything. If all weights are
- * 0, all data become 0 and no tensor's state changes. Residuals have the same unit as in goss_allreduce with GOSS_MEAN.
- * Set *weight before each call: the library warns if all ranks pass the last call's sum.
+ * `mine` and `all` are as in goss_allreduce_arrays, and may be NULL. A rank with weight 0 gets the mean, but its own
+ * data do not count and may be anything. If all weights are 0, all data become 0 and no tensor's state changes.
+ * Residuals have the same unit as in goss_allreduce with GOSS_MEAN.
  *
  * All ranks must list the same tensors in the same order. They must also make these calls and goss_comm_allreduce in
- * the same order. The library copies the two lists. `weight` must stay valid as long as the data, and until then the
- * tensors can have no other call.
+ * the same order. The library copies the two lists and *mine. `all` must stay valid as long as the data, and until then
+ * the tensors can have no other call.
  *
  * These errors come on all ranks, change nothing, and leave the communicator working:
  * - ARGUMENT: a weight is negative or not finite, a tensor is listed twice, or data are NULL.
@@ -262,10 +261,11 @@ GOSS_API goss_status goss_iallreduce(goss_tensor* tensor, void* data, goss_op op
  * - NUMERIC: an input in host memory has NaN or Inf.
  * A `count` below 1, a NULL list or tensor, a busy tensor, a sharded tensor or tensors of several communicators give
  * ARGUMENT or UNSUPPORTED at once, and the other ranks hear nothing of the call. The other errors are those of
- * goss_allreduce, and may leave some data scaled or averaged. *weight changes only on success. */
-GOSS_API goss_status goss_average(int count, goss_tensor* const* tensors, void* const* data, double* weight);
-GOSS_API goss_status goss_iaverage(int count, goss_tensor* const* tensors, void* const* data, double* weight,
-                                   goss_request** request);
+ * goss_allreduce, and may leave some data scaled or averaged. *all changes only on success. */
+GOSS_API goss_status goss_average(int count, goss_tensor* const* tensors, void* const* data, const goss_samples* mine,
+                                  goss_samples* all);
+GOSS_API goss_status goss_iaverage(int count, goss_tensor* const* tensors, void* const* data, const goss_samples* mine,
+                                   goss_samples* all, goss_request** request);
 
 /* Set `out` to the sum, mean, minimum or maximum of `in` over all ranks, without a tensor. This is for data that have
  * no name or no lasting size. `in` and `out` may be the same. All ranks must make these calls in the same order. Any

@@ -187,7 +187,7 @@ class [[nodiscard]] Request {
     if (!call_ || !call_->is_average || call_->handle != nullptr) {
       throw Error(GOSS_ERR_ARGUMENT, "total_weight() is for a request of iaverage that has ended: call wait() first");
     }
-    return call_->weight;
+    return call_->all.weight;
   }
 
  private:
@@ -197,7 +197,7 @@ class [[nodiscard]] Request {
   friend class Pool;
   friend Request iaverage(const std::vector<Item>& items, double weight);
 
-  /// The library keeps the address of `weight`, so a call stays in its place when its request moves.
+  /// The library keeps the address of `all`, so a call stays in its place when its request moves.
   struct Call {
     Call() = default;
     Call(const Call&) = delete;
@@ -208,7 +208,7 @@ class [[nodiscard]] Request {
     goss_request* handle = nullptr;
     int exceptions_at_start = std::uncaught_exceptions();
     bool is_average = false;
-    double weight = 0;
+    goss_samples all{};
   };
 
   explicit Request(std::vector<std::shared_ptr<void>> kept_alive) : call_(std::make_unique<Call>()) {
@@ -368,11 +368,13 @@ class Item {
 
 /// goss_average. Returns the sum of the ranks' weights.
 ///
-/// Between goss_step_begin and goss_step_end call the C functions instead, since the weight must outlive the step.
+/// Between goss_step_begin and goss_step_end call the C functions instead, since the sum must outlive the step.
 inline double average(const std::vector<Item>& items, double weight = 1) {
   const Item::Lists lists(items);
-  check(goss_average(lists.count, lists.tensors.data(), lists.data.data(), &weight));
-  return weight;
+  const goss_samples mine{weight, 0};
+  goss_samples all{};
+  check(goss_average(lists.count, lists.tensors.data(), lists.data.data(), &mine, &all));
+  return all.weight;
 }
 
 /// goss_iaverage. The request has the sum of the ranks' weights.
@@ -383,9 +385,9 @@ inline Request iaverage(const std::vector<Item>& items, double weight = 1) {
   Request request(std::move(tensors));
   Request::Call& call = *request.call_;
   call.is_average = true;
-  call.weight = weight;
+  const goss_samples mine{weight, 0};
   const Item::Lists lists(items);
-  check(goss_iaverage(lists.count, lists.tensors.data(), lists.data.data(), &call.weight, &call.handle));
+  check(goss_iaverage(lists.count, lists.tensors.data(), lists.data.data(), &mine, &call.all, &call.handle));
   return request;
 }
 

@@ -110,13 +110,11 @@ goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const g
       fail(Status::unsupported, "goss_allreduce_arrays cannot be part of a step: get the tensors by ",
            "goss_tensors_of_arrays before the first goss_step_begin, and pass them to goss_average");
     }
-    reduce_arrays(*comm, description_of(model, count, arrays), arrays,
-                  {.entries = {},
-                   .mine = mine == nullptr ? Samples() : Samples{mine->weight, mine->loss},
-                   .total = all == nullptr ? nullptr : &all->weight,
-                   .of_arrays = true,
-                   .op = op_of(op),
-                   .loss = all == nullptr ? nullptr : &all->loss});
+    const ArrayLists::Description description = description_of(model, count, arrays);
+    AverageList call = list_with(mine, all);
+    call.of_arrays = true;
+    call.op = op_of(op);
+    reduce_arrays(*comm, description, arrays, std::move(call));
   });
 }
 

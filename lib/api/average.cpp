@@ -6,12 +6,12 @@ using namespace gossamer;
 namespace {
 
 /// Returns the slot that has the call's job. Throws for mistakes of which the other ranks hear nothing.
-TensorSlot& start_average(int count, goss_tensor* const* tensors, void* const* data, double* weight,
-                          Communicator::Form form) {
+TensorSlot& start_average(int count, goss_tensor* const* tensors, void* const* data, const goss_samples* mine,
+                          goss_samples* all, Communicator::Form form) {
   if (count < 1) fail(Status::argument, "count is ", count, ", but only a tensor tells which communicator is meant");
   required(tensors, "tensors");
   required(data, "data");
-  AverageList list{.entries = {}, .mine = {.weight = weight == nullptr ? 1 : *weight}, .total = weight};
+  AverageList list = list_with(mine, all);
   list.entries.reserve(static_cast<std::size_t>(count));
   for (int i = 0; i < count; ++i) {
     if (tensors[i] == nullptr) fail(Status::argument, "tensors[", i, "] is NULL");
@@ -32,18 +32,19 @@ TensorSlot& start_average(int count, goss_tensor* const* tensors, void* const* d
 
 }  // namespace
 
-goss_status goss_average(int count, goss_tensor* const* tensors, void* const* data, double* weight) {
+goss_status goss_average(int count, goss_tensor* const* tensors, void* const* data, const goss_samples* mine,
+                         goss_samples* all) {
   return guard([&] {
-    TensorSlot& leader = start_average(count, tensors, data, weight, Communicator::Form::blocking);
+    TensorSlot& leader = start_average(count, tensors, data, mine, all, Communicator::Form::blocking);
     leader.comm->wait(leader);
   });
 }
 
-goss_status goss_iaverage(int count, goss_tensor* const* tensors, void* const* data, double* weight,
-                          goss_request** request) {
+goss_status goss_iaverage(int count, goss_tensor* const* tensors, void* const* data, const goss_samples* mine,
+                          goss_samples* all, goss_request** request) {
   return guard([&] {
     required(request, "request");
-    start_average(count, tensors, data, weight, Communicator::Form::non_blocking);
+    start_average(count, tensors, data, mine, all, Communicator::Form::non_blocking);
     *request = request_of(tensors[0]);
   });
 }

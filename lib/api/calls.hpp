@@ -13,6 +13,14 @@ inline Op op_of(goss_op op) {
   return static_cast<Op>(op);
 }
 
+/// An empty list for a call with these samples, which may be null.
+inline AverageList list_with(const goss_samples* mine, goss_samples* all) noexcept {
+  return {.entries = {},
+          .mine = mine == nullptr ? Samples() : Samples{mine->weight, mine->loss},
+          .total = all == nullptr ? nullptr : &all->weight,
+          .loss = all == nullptr ? nullptr : &all->loss};
+}
+
 inline void note_call(TensorSlot& slot, Use use) {
   if (slot.idle_keys != nullptr) slot.idle_keys->note(use, ++slot.calls);
 }

@@ -41,21 +41,14 @@ struct AverageList {
   std::vector<Entry> entries;  ///< Only Average::make_without_tensors() takes an empty list.
   Samples mine{};
   double* total = nullptr;  ///< Unless this pointer is null, it gets the sum of all ranks' weights.
+  double* loss = nullptr;   ///< Unless this pointer is null, it gets the mean of the losses.
 
   // Only goss_allreduce_arrays sets the next fields.
   bool of_arrays = false;
   Op op = Op::mean;
-  double* loss = nullptr;                     ///< Unless this pointer is null, it gets the mean of the losses.
   const TensorSlot* overlapping = nullptr;    ///< This tensor shares memory with another tensor of the list.
   std::span<const Registration> announced{};  ///< An empty list compares these tensors, which do not exist yet.
   std::span<const int> places{};              ///< The tensors' places in the program's list. Empty means 0, 1, 2, …
-};
-
-/// What the averages of a communicator know of each other, to notice a weight that the program does not set anew.
-struct PassedTotals {
-  // Order of memory: these two values only decide on a warning, and need no order.
-  std::atomic<double> last = 0;
-  std::atomic<bool> has_warned = false;
 };
 
 /// What a tensor takes along to another team. A codec is chosen only once, since the state belongs to that codec.
@@ -81,7 +74,6 @@ class Communicator {
   [[nodiscard]] TensorTable& tensors() noexcept { return tensors_; }
   [[nodiscard]] const TensorTable& tensors() const noexcept { return tensors_; }
   [[nodiscard]] StreamCalls& stream_calls() noexcept { return stream_calls_; }
-  [[nodiscard]] PassedTotals& passed_totals() noexcept { return passed_totals_; }
   [[nodiscard]] PeriodClock& period_clock() noexcept { return period_clock_; }
   /// It is empty until a report has measured the links of the present team. Only a TeamCall may use it.
   [[nodiscard]] std::optional<MeasuredLinks>& measured_links() noexcept { return measured_links_; }
@@ -181,7 +173,6 @@ class Communicator {
   std::unique_ptr<Registrar> registrar_;
   TensorTable tensors_;
   Steps* steps_ = nullptr;
-  PassedTotals passed_totals_;
   PeriodClock period_clock_;
   std::optional<MeasuredLinks> measured_links_;
   History history_;

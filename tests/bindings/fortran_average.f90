@@ -76,23 +76,23 @@ contains
 
   subroutine means(weights)
     real(c_double), intent(in) :: weights(0:ranks - 1)
-    real(c_double) :: input(44), plain
-    real(c_double), target :: lasting
+    real(c_double) :: input(44)
+    type(goss_samples) :: mine, plain
+    type(goss_samples), target :: lasting
     type(goss_request) :: request
     input = input_of(rank)
-    if (weights(rank) == 0) input = ieee_value(plain, ieee_quiet_nan)
+    if (weights(rank) == 0) input = ieee_value(0d0, ieee_quiet_nan)
     call set(input)
-    plain = weights(rank)
-    call accept(goss_average(tensors, list(), plain))
+    mine = goss_samples(weights(rank), 2d0)
+    call accept(goss_average(tensors, list(), mine, plain))
     call expect_mean(weights, "a weighted mean")
-    call expect(plain == sum(weights), "the sum of the weights")
+    call expect(plain%weight == sum(weights) .and. plain%loss == 2, "the sum of the weights")
 
     call set(input)
-    lasting = weights(rank)
-    call accept(goss_iaverage(tensors, list(), request, lasting))
+    call accept(goss_iaverage(tensors, list(), request, mine, lasting))
     call accept(goss_wait(request))
     call expect_mean(weights, "a weighted mean that does not block")
-    call expect(lasting == sum(weights), "the sum of the weights after goss_wait")
+    call expect(lasting%weight == sum(weights), "the sum of the weights after goss_wait")
   end subroutine
 
   subroutine equal_weights()
@@ -177,20 +177,20 @@ contains
     character(*), intent(in) :: words
     type(goss_array), allocatable :: arrays(:)
     type(goss_request) :: request
-    real(c_double), target :: weight
+    type(goss_samples), target :: total
     integer(c_int) :: status
     integer :: turn
     if (rank == 1) allocate (arrays, source=wrong)
     if (rank /= 1) allocate (arrays(4), source=list())
-    weight = 5
+    total%weight = 5
     do turn = 1, 2
-      if (turn == 1) status = goss_average(tensors, arrays, weight)
-      if (turn == 2) status = goss_iaverage(tensors, arrays, request, weight)
+      if (turn == 1) status = goss_average(tensors, arrays, all=total)
+      if (turn == 2) status = goss_iaverage(tensors, arrays, request, all=total)
       if (turn == 2 .and. rank /= 1 .and. status == GOSS_OK) status = goss_wait(request)
       call expect(status == GOSS_ERR_ARGUMENT, "not refused: " // words)
       if (rank == 1) call expect(index(goss_last_error(), words) > 0, goss_last_error())
       if (rank /= 1) call expect(index(goss_last_error(), "rank 1") > 0, goss_last_error())
-      call expect(all(values() == input_of(rank)) .and. weight == 5, "changed in spite of: " // words)
+      call expect(all(values() == input_of(rank)) .and. total%weight == 5, "changed in spite of: " // words)
     end do
   end subroutine
 

@@ -24,7 +24,7 @@ compile() {
   mkdir -p "$folder"
   (cd "$folder" && "$@" "${link[@]}" -o program)
 }
-# compiles COMPILER ARRAY WEIGHT: whether goss_iaverage takes these arguments. Only `lasting` is a `target`.
+# compiles COMPILER ARRAY TOTAL: whether goss_iaverage takes these arguments. Only `lasting` is a `target`.
 compiles() {
   cat >arguments.f90 <<FORTRAN
 use gossamer
@@ -32,7 +32,9 @@ type(goss_tensor) :: tensors(1)
 type(goss_request) :: request
 real(8) :: plain
 real(8), target :: lasting
-print *, goss_iaverage(tensors, [$2], request, $3)
+type(goss_samples) :: plain_total
+type(goss_samples), target :: lasting_total
+print *, goss_iaverage(tensors, [$2], request, all=$3_total)
 end
 FORTRAN
   "$1" -I"$1" -fsyntax-only arguments.f90 >out 2>&1

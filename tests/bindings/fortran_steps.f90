@@ -7,7 +7,8 @@ program steps
   type(goss_tensor) :: tensor, mean
   type(goss_step) :: step
   real(c_float), target :: model(100, 3) = 0, gradient(100, 3), wide(200, 3) = 0
-  real(c_double), target :: loss, samples
+  real(c_double), target :: loss
+  type(goss_samples), target :: samples
   integer(c_int64_t), target :: together = 0
   logical :: is_founder
   integer :: letters
@@ -27,11 +28,10 @@ program steps
     gradient = real(mod(step%batch, 7_c_int64_t) + 1, c_float)
     call check(goss_allreduce(tensor, gradient, GOSS_SUM))
     loss = merge(4, 8, is_founder)
-    samples = merge(1, 3, is_founder)
-    call check(goss_average([mean], [goss_array(loss)], samples))
+    call check(goss_average([mean], [goss_array(loss)], goss_samples(merge(1, 3, is_founder)), samples))
     call check(goss_step_end(comm))
-    if (goss_comm_size(comm) == 1 .and. (loss /= 4 .or. samples /= 1)) error stop "the average of one member"
-    if (goss_comm_size(comm) == 2 .and. (loss /= 7 .or. samples /= 4)) error stop "the average of two members"
+    if (goss_comm_size(comm) == 1 .and. (loss /= 4 .or. samples%weight /= 1)) error stop "the average of one member"
+    if (goss_comm_size(comm) == 2 .and. (loss /= 7 .or. samples%weight /= 4)) error stop "the average of two members"
     model = model / 2 + gradient
     if (goss_comm_size(comm) == 2) together = together + 1
   end do

@@ -46,8 +46,9 @@ static void without_tensor(Arrays* a) {
   check(goss_comm_allreduce(comm, a->flat, a->flat, a->count, GOSS_FLOAT64, GOSS_SUM, NULL));
 }
 static void average(Arrays* a) {
-  double samples = 1 + rank;
-  check(goss_average(a->number, a->tensors, a->data, &samples));
+  const goss_samples mine = {1 + rank, 0};
+  goss_samples all;
+  check(goss_average(a->number, a->tensors, a->data, &mine, &all));
 }
 
 static void open_arrays(Arrays* a) {

@@ -65,8 +65,8 @@ static void with_tensors(goss_comm* comm) {
   OK(goss_wait(&request));
   EXPECT(is_times(2));
   fresh();
-  OK(goss_average(1, &listed, &data, NULL));
-  OK(goss_iaverage(1, &listed, &data, NULL, &request));
+  OK(goss_average(1, &listed, &data, NULL, NULL));
+  OK(goss_iaverage(1, &listed, &data, NULL, NULL, &request));
   OK(goss_wait(&request));
   EXPECT(is_times(2));
   OK(goss_mix(packed, fresh()));

@@ -22,7 +22,6 @@ Task Average::start(const AverageList& list) {
   places_ = list.places;
   total_ = list.total;
   loss_ = list.loss;
-  has_passed_total_ = note_.weight == last_total_ || note_.weight == comm_.passed_totals().last;
   was_refused_ = has_succeeded_ = false;
   try {
     if (!list.entries.empty()) take_tensors(list);
@@ -92,10 +91,7 @@ void Average::make_title() {
 
 void Average::end(FunctionRef<void(TensorSlot&)> end_call) {
   sums_.clear();
-  if (has_succeeded_ && total_ != nullptr) {
-    *total_ = findings_.total;
-    if (!of_arrays_ && header_.rank == 0) watch_weight();
-  }
+  if (has_succeeded_ && total_ != nullptr) *total_ = findings_.total;
   if (has_succeeded_ && loss_ != nullptr) *loss_ = findings_.loss;
   if (carrier_ != nullptr) {
     plan().totals() = {};  // The tensors have counted the call.
@@ -106,18 +102,6 @@ void Average::end(FunctionRef<void(TensorSlot&)> end_call) {
     if (std::exchange(each.slot().leader, nullptr) != &each.slot()) end_call(each.slot());
   }
   list_.clear();
-}
-
-/// A total that one rank has contributed alone is not remembered, since that total may well be the next weight of all.
-void Average::watch_weight() {
-  PassedTotals& totals = comm_.passed_totals();
-  const bool is_shared = note_.weight > 0 && note_.weight < findings_.total;
-  totals.last = last_total_ = is_shared ? findings_.total : 0;
-  if (!has_passed_total_ || !is_shared || !findings_.are_alike || totals.has_warned.exchange(true)) return;
-  comm_.team().log.warn(title_, ": all ranks pass the weight ", note_.weight,
-                        ", which is the sum of the weights in the ",
-                        "last call. The call overwrites the weight: set the weight before each call, or take ",
-                        "goss_allreduce_arrays, which only reads the weight");
 }
 
 void Average::make_without_tensors(const AverageList& list) {

@@ -28,8 +28,8 @@ class Average : public CoroutineHome {
 
   /// Whether all ranks have refused the last call, and nothing has changed.
   [[nodiscard]] bool was_refused() const noexcept { return was_refused_; }
-  /// The sum of the weights in the last call that has succeeded.
-  [[nodiscard]] double total() const noexcept { return findings_.total; }
+  /// The samples of all ranks in the last call that has succeeded.
+  [[nodiscard]] Samples total() const noexcept { return {findings_.total, findings_.loss}; }
 
  private:
   /// A tensor of a list, as the ranks compare it.
@@ -57,7 +57,6 @@ class Average : public CoroutineHome {
     return list_.empty() ? announced_.front().array : list_.front().slot().array;
   }
   void note_mistake(AverageNote::Mistake mistake, const TensorSlot& culprit, Status status);
-  void watch_weight();
   Task run();
   Task sum_bucket(bool& is_finite);
   void read_notes();
@@ -76,8 +75,7 @@ class Average : public CoroutineHome {
 
   Communicator& comm_;
   WeightedBucket bucket_;
-  std::string title_;      // Errors of the first all-reduce have these words.
-  double last_total_ = 0;  // See watch_weight().
+  std::string title_;  // Errors of the first all-reduce have these words.
 
   // The next fields belong to the call under way.
   std::vector<ListedTensor> list_;  // No tensor is here twice.
@@ -87,7 +85,6 @@ class Average : public CoroutineHome {
   bool of_arrays_ = false;
   double* total_ = nullptr;
   double* loss_ = nullptr;
-  bool has_passed_total_ = false;  // This rank's weight is the total of an earlier call.
   TensorSlot* carrier_ = nullptr;  // This slot makes the all-reduce without a tensor.
   std::uint64_t number_ = 0;       // See SumRequest.
   CallHeader header_;

@@ -37,15 +37,16 @@ struct CallResult {
   bool is_finite = true;
   bool is_transcript = false;  // or the values
   Blob bytes;
-  double total = 0;          // of the weights, in an average
+  double total = 0;  // of the weights, in an average
+  double loss = 0;
   std::uint8_t refusal = 0;  // The members have refused an average with this Status, for the next reason.
   std::string reason{};
   std::optional<MixResult> mix{};
 };
 
 auto fields(CallResult& result) {
-  return std::tie(result.tensor, result.is_finite, result.is_transcript, result.bytes, result.total, result.refusal,
-                  result.reason, result.mix);
+  return std::tie(result.tensor, result.is_finite, result.is_transcript, result.bytes, result.total, result.loss,
+                  result.refusal, result.reason, result.mix);
 }
 
 /// Returns the call's values, for which it may use `room`.
@@ -316,7 +317,7 @@ void StepLog::restore() {
     call.error.reset();
     if (call.average) {
       call.average->is_refused = false;
-      call.average->set_total(call.average->list.mine.weight);
+      call.average->set_total(call.average->list.mine);
     }
     restore_input(call);
   }
@@ -413,7 +414,9 @@ StepLog::Results StepLog::results() {
       result.bytes.assign(values.begin(), values.end());
       results.is_inflated |= !summed.exact();
     }
-    if (call->average) result.total = call->average->total;
+    if (!call->average) continue;
+    result.total = call->average->total.weight;
+    result.loss = call->average->total.loss;
   }
   results.bytes = group::pack(all);
   return results;
@@ -440,7 +443,7 @@ void StepLog::take_results(Bytes results, std::span<const std::uint64_t> checksu
     }
     const Bytes result = values_of(all[i], *slot.tensor, room_for(calls[i]->wanted));
     slot.data.copy(calls[i]->wanted.request.data, result.data(), result.size());
-    if (calls[i]->average) calls[i]->average->set_total(all[i].total);
+    if (calls[i]->average) calls[i]->average->set_total({all[i].total, all[i].loss});
     for (std::size_t rank = 0; rank < own.size() && all[i].is_transcript; ++rank)
       add_part(own[rank], result, rank, own.size());
   }

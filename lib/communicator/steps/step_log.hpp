@@ -66,12 +66,13 @@ class StepLog {
  private:
   struct PostedAverage {
     AverageList list;
-    double total = 0;
+    Samples total{0, 0};
     bool is_refused = false;
 
-    void set_total(double sum) noexcept {
-      total = sum;
-      if (list.total != nullptr) *list.total = sum;
+    void set_total(Samples all) noexcept {
+      total = all;
+      if (list.total != nullptr) *list.total = all.weight;
+      if (list.loss != nullptr) *list.loss = all.loss;
     }
   };
   struct Posted {

@@ -184,7 +184,7 @@ TEST_CASE("a known list with its loss sends the bytes of goss_average") {
     const std::uint64_t first = stats_of(comm).bytes_sent;
     ok(list.reduce(comm, GOSS_MEAN), "goss_allreduce_arrays");
     const std::uint64_t second = stats_of(comm).bytes_sent;
-    ok(goss_average(2, tensors.data(), data.data(), nullptr), "goss_average");
+    ok(goss_average(2, tensors.data(), data.data(), nullptr, nullptr), "goss_average");
     expect(second > first && stats_of(comm).bytes_sent - second == second - first, "the list has sent ",
            second - first);
   });
@@ -396,7 +396,8 @@ TEST_CASE("layers of one shape that take turns under one number each get their o
             for (std::size_t i = 0; i < kCount; ++i) layers[layer][i] = static_cast<float>(scales[layer] * input[i]);
             Shapes arrays(3, {nullptr, GOSS_FLOAT32, 1, kCount, GOSS_ARRAY_ABSENT});
             arrays[by_places ? layer : 0] = {layers[layer].data(), GOSS_FLOAT32, 1, kCount};
-            ok(goss_allreduce_arrays(comm, by_places ? 3 : 0, 3, arrays.data(), GOSS_MEAN, nullptr, nullptr), "a layer");
+            ok(goss_allreduce_arrays(comm, by_places ? 3 : 0, 3, arrays.data(), GOSS_MEAN, nullptr, nullptr),
+               "a layer");
             for (std::size_t i = 0; round > 0 && i < kCount; ++i)
               lacking[layer][i] += (input[i] - layers[layer][i] / scales[layer]) / kRounds;
           }
@@ -594,9 +595,9 @@ TEST_CASE("a step refuses a list of arrays by name, and takes the list's tensors
       ok(goss_step_begin(comm.get(), &step), "goss_step_begin");
       fails(list.reduce(comm.get(), GOSS_MEAN), GOSS_ERR_UNSUPPORTED, {"goss_allreduce_arrays", "goss_average"},
             "a step");
-      ok(goss_average(2, tensors.data(), data.data(), &list.mine.weight), "goss_average");
+      ok(goss_average(2, tensors.data(), data.data(), &list.mine, &list.all), "goss_average");
       ok(goss_step_end(comm.get()), "goss_step_end");
-      expect(list.mine.weight == 3 - call, "the total is ", list.mine.weight);
+      expect(list.all.weight == 3 - call && std::abs(list.all.loss - 1) < 1e-9, "the total is ", list.all.weight);
     }
     if (rank == 2) return;
     List list(kLayer, rank, 0);

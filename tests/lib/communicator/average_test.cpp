@@ -44,8 +44,10 @@ struct Step {
     }
     for (TypedValues& each : values) data.push_back(each.data());
   }
-  goss_status average(double* weight) {
-    return goss_average(static_cast<int>(tensors.size()), tensors.data(), data.data(), weight);
+  /// `samples` has the sum of the weights after a call that has succeeded, and in a step after the step's end.
+  goss_status average(double weight = 1) {
+    const goss_samples mine{weight, 0};
+    return goss_average(static_cast<int>(tensors.size()), tensors.data(), data.data(), &mine, &samples);
   }
 
   [[nodiscard]] std::vector<double> mean(std::size_t array, const std::vector<double>& weights, int call) const {
@@ -86,6 +88,7 @@ struct Step {
   std::vector<goss_tensor*> tensors;
   std::vector<TypedValues> values;
   std::vector<void*> data;
+  goss_samples samples{-1, -1};
 };
 
 void on_ranks(int ranks, const std::string& config, const std::function<void(int, goss_comm*)>& program) {
@@ -107,9 +110,10 @@ void expect_means(const std::string& config, const Model& model, const std::vect
     for (int call = 0; const std::vector<double>& all : weights) {
       double weight = all[static_cast<std::size_t>(rank)];
       step.fill(rank, call, weight);
-      ok(step.average(&weight), "goss_average");
+      ok(step.average(weight), "goss_average");
       const double total = std::accumulate(all.begin(), all.end(), 0.0);
-      expect(std::abs(weight - total) <= 1e-15 * total, "the weights add up to ", weight, " instead of ", total);
+      expect(std::abs(step.samples.weight - total) <= 1e-15 * total, "the total is ", step.samples.weight,
+             " instead of ", total);
       if (rank == 0) step.expect_exact_means(all, call);
       for (auto& each : step.results()) results[static_cast<std::size_t>(rank)].push_back(std::move(each));
       ++call;
@@ -175,7 +179,7 @@ TEST_CASE("values at the end of their type's range have a mean") {
     step.values[0].set(0, 3e38);
     step.values[1].set(0, 60000);
     double weight = 100 + 1000 * rank;
-    ok(step.average(&weight), "goss_average");
+    ok(step.average(weight), "goss_average");
     expect(std::abs(step.values[0][0] / 3e38 - 1) < 1e-6, "the mean is ", step.values[0][0]);
     expect(std::abs(step.values[1][0] - 60000) <= 64, "the mean is ", step.values[1][0]);
   });
@@ -196,7 +200,7 @@ TEST_CASE("what compressed averages lack is in the residuals, in the unit of an 
           std::rotate(weights.begin(), weights.begin() + call, weights.end());
           double weight = weights[static_cast<std::size_t>(rank)];
           step.fill(rank, call, weight);
-          ok(call == 2 ? goss_allreduce(step.tensors[1], step.data[1], GOSS_MEAN) : step.average(&weight), "a call");
+          ok(call == 2 ? goss_allreduce(step.tensors[1], step.data[1], GOSS_MEAN) : step.average(weight), "a call");
           const std::vector<double> wanted = step.mean(1, weights, call);
           for (std::size_t i = 0; i < mine.size(); ++i) mine[i] += wanted[i] - step.values[1][i];
         }
@@ -221,8 +225,7 @@ TEST_CASE("without a weight, a compressed tensor gets the bits of an all-reduce,
       Step step(comm, {{GOSS_FLOAT32, {40, 50}, "int8:rounding=stochastic,dense_calls=1"}});
       for (int call = 0; call < 3; ++call) {
         step.fill(rank, call);
-        ok(by_average == 1 ? step.average(nullptr) : goss_allreduce(step.tensors[0], step.data[0], GOSS_MEAN),
-           "a call");
+        ok(by_average == 1 ? step.average() : goss_allreduce(step.tensors[0], step.data[0], GOSS_MEAN), "a call");
       }
       if (rank > 0) return;
       results[by_average] = step.values[0].bytes();
@@ -237,14 +240,14 @@ TEST_CASE("if all weights are 0, the data are 0 and no state changes") {
   on_ranks(3, kWays[1], [](int rank, goss_comm* comm) {
     Step step(comm, kCompressed);
     step.fill(rank, 0);
-    ok(step.average(nullptr), "goss_average");
+    ok(step.average(), "goss_average");
     const std::vector<std::byte> before = save(step.tensors[1]);
     double weight = 0;
     step.fill(rank, 1, weight);
-    ok(step.average(&weight), "goss_average");
+    ok(step.average(weight), "goss_average");
     for (const TypedValues& each : step.values)
       expect(each.bytes() == std::vector<std::byte>(each.bytes().size()), "no zeros");
-    expect(weight == 0 && save(step.tensors[1]) == before, "the state has changed");
+    expect(step.samples.weight == 0 && save(step.tensors[1]) == before, "the state has changed");
   });
 }
 
@@ -283,16 +286,17 @@ TEST_CASE("one rank's mistake is named on all ranks, changes nothing, and leaves
       for (const Mistake& mistake : mistakes) {
         double weight = 1 + rank;
         step.fill(rank, 0);
+        const double total_before = step.samples.weight;
         if (rank == 2) mistake.make(step, weight);
         const auto before = step.snapshot();
-        fails(step.average(&weight), mistake.status, mistake.words, "goss_average");
-        expect(step.snapshot() == before && (rank == 2 || weight == 1 + rank), mistake.words[0], ": a change");
+        fails(step.average(weight), mistake.status, mistake.words, "goss_average");
+        expect(step.snapshot() == before && step.samples.weight == total_before, mistake.words[0], ": a change");
         step.tensors = tensors;
       }
       step.fill(rank, 0);
       double weight = 1e308;
-      fails(step.average(&weight), GOSS_ERR_ARGUMENT, {"sum of the weights"}, "goss_average");
-      ok(step.average(nullptr), "goss_average");
+      fails(step.average(weight), GOSS_ERR_ARGUMENT, {"sum of the weights"}, "goss_average");
+      ok(step.average(), "goss_average");
       step.expect_exact_means({1, 1, 1, 1}, 0);
     });
   }
@@ -303,11 +307,11 @@ TEST_CASE("states of different steps and other calls are named") {
     Step step(comm, kCompressed);
     step.fill(rank, 0);
     const std::vector<std::byte> first = save(step.tensors[1]);
-    ok(step.average(nullptr), "goss_average");
+    ok(step.average(), "goss_average");
     if (rank == 1) load(step.tensors[1], first);
-    fails(step.average(nullptr), GOSS_ERR_MISMATCH, {"on 't1' rank 0 is at call 1, rank 1 at 0"}, "goss_average");
+    fails(step.average(), GOSS_ERR_MISMATCH, {"on 't1' rank 0 is at call 1, rank 1 at 0"}, "goss_average");
     std::vector<float> other(5000);
-    fails(rank == 0 ? step.average(nullptr)
+    fails(rank == 0 ? step.average()
                     : goss_comm_allreduce(comm, other.data(), other.data(), 5000, GOSS_FLOAT32, GOSS_SUM, nullptr),
           GOSS_ERR_MISMATCH, {"goss_average with a list of 3", "5000 float32"}, "two calls");
   });
@@ -319,65 +323,52 @@ TEST_CASE("an average that waits in vain is named by its tensors") {
     const CommHandle comm = make_comm(group, rank, kWays[1] + " timeout=1 log=error");
     Step step(comm.get(), kCompressed);
     step.fill(rank, 0);
-    if (rank == 0) fails(step.average(nullptr), GOSS_ERR_TIMEOUT, {"goss_average of 't0' and 2 more"}, "goss_average");
+    if (rank == 0) fails(step.average(), GOSS_ERR_TIMEOUT, {"goss_average of 't0' and 2 more"}, "goss_average");
     group.barrier();
   });
 }
 
-TEST_CASE("ranks that pass back the last total get one warning, and other weights get none") {
-  // In each call a rank gets the weight of `calls`, or keeps what its variable has. Two lists take turns.
-  constexpr double kKept = -1;
-  const auto warnings = [](const std::vector<std::vector<double>>& calls, std::size_t variables = 1) {
-    const CapturedStderr captured;
-    const auto ranks = static_cast<int>(calls.front().size());
-    ThreadGroup group(ranks);
-    run_ranks(ranks, [&](int rank) {
-      const CommHandle comm = make_comm(group, rank, kWays[1]);
-      Step step(comm.get(), Model(2, {GOSS_FLOAT32, {3}}));
-      step.fill(rank, 0);
-      std::array<double, 2> weights{};
-      for (std::size_t call = 0; call < calls.size(); ++call) {
-        double& weight = weights[call % variables];
-        if (const double given = calls[call][static_cast<std::size_t>(rank)]; given != kKept) weight = given;
-        ok(goss_average(1, &step.tensors[call % 2], &step.data[call % 2], &weight), "goss_average");
-      }
-    });
-    const std::string text = captured.text();
-    CHECK((text.empty() || text.find("set the weight before each call") != std::string::npos));
-    return std::ranges::count(text, '\n');
-  };
-  const std::vector kept = {kKept, kKept};
-  CHECK(warnings({{10, 30}, kept}) == 1);
-  CHECK(warnings({{0, 30}, kept, kept, kept, kept}) == 1);
-  CHECK(warnings({{10, 30}, {1, 2}, kept}, 2) == 1);
-  CHECK(warnings({{10}, {kKept}, {kKept}}) == 0);
-  CHECK(warnings({{0, 0}, kept, kept}) == 0);
-  CHECK(warnings({{32, 32}, {32, 0}, {32, 32}, {0, 32}, {32, 32}, {64, 1}, {1, 1}, {1, 1}}) == 0);
+TEST_CASE("samples that are set once weigh every call alike, and give the mean loss") {
+  ThreadGroup group(2);
+  run_ranks(2, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, kWays[1]);
+    const TensorHandle handle = make_tensor(comm.get(), "w", {1}, "");
+    goss_tensor* const tensor = handle.get();
+    const goss_samples mine{rank == 0 ? 10.0 : 30.0, rank == 0 ? 5.0 : 1.0};
+    for (int call = 0; call < 3; ++call) {
+      auto value = static_cast<float>(rank);
+      void* const data = &value;
+      goss_samples all{};
+      ok(goss_average(1, &tensor, &data, &mine, &all), "goss_average");
+      expect(value == 0.75F && all.weight == 40 && all.loss == 2, value, ", ", all.weight, ", ", all.loss);
+    }
+  });
 }
 
 TEST_CASE("mistakes of which the other ranks hear nothing leave all tensors free") {
   on_ranks(1, kWays[0], [](int rank, goss_comm* comm) {
     Step step(comm, kCompressed);
     step.fill(rank, 0);
-    fails(goss_average(0, step.tensors.data(), step.data.data(), nullptr), GOSS_ERR_ARGUMENT, {"count is 0"},
+    fails(goss_average(0, step.tensors.data(), step.data.data(), nullptr, nullptr), GOSS_ERR_ARGUMENT, {"count is 0"},
           "no list");
-    fails(goss_average(3, nullptr, step.data.data(), nullptr), GOSS_ERR_ARGUMENT, {"tensors is NULL"}, "no list");
+    fails(goss_average(3, nullptr, step.data.data(), nullptr, nullptr), GOSS_ERR_ARGUMENT, {"tensors is NULL"},
+          "no list");
     ThreadGroup group(1);
     const CommHandle second = make_comm(group, 0, kWays[0]);
     const TensorHandle foreign = make_tensor(second.get(), "foreign", {33001}, "");
     const TensorHandle sharded = make_sharded(comm, "sharded", {{33001}, 33001}, "");
     goss_tensor* const own = std::exchange(step.tensors[2], foreign.get());
-    fails(step.average(nullptr), GOSS_ERR_ARGUMENT, {"'foreign'", "different communicators"}, "two communicators");
+    fails(step.average(), GOSS_ERR_ARGUMENT, {"'foreign'", "different communicators"}, "two communicators");
     step.tensors[2] = sharded.get();
-    fails(step.average(nullptr), GOSS_ERR_UNSUPPORTED, {"'sharded'"}, "a sharded tensor");
+    fails(step.average(), GOSS_ERR_UNSUPPORTED, {"'sharded'"}, "a sharded tensor");
     step.tensors[2] = nullptr;
-    fails(step.average(nullptr), GOSS_ERR_ARGUMENT, {"tensors[2] is NULL"}, "no tensor");
+    fails(step.average(), GOSS_ERR_ARGUMENT, {"tensors[2] is NULL"}, "no tensor");
     step.tensors[2] = own;
     goss_request* request = nullptr;
     ok(goss_iallreduce(own, step.data[2], GOSS_SUM, &request), "goss_iallreduce");
-    fails(step.average(nullptr), GOSS_ERR_ARGUMENT, {"a call on 't2' is under way"}, "a busy tensor");
+    fails(step.average(), GOSS_ERR_ARGUMENT, {"a call on 't2' is under way"}, "a busy tensor");
     ok(goss_wait(&request), "goss_wait");
-    ok(step.average(nullptr), "goss_average");
+    ok(step.average(), "goss_average");
   });
 }
 
@@ -386,18 +377,20 @@ TEST_CASE("several averages are in flight, keep their tensors busy, and end when
     on_ranks(4, way, [](int rank, goss_comm* comm) {
       Step step(comm, kMixed);
       const std::vector<double> all = unequal(4);
-      std::array weights = {all[static_cast<std::size_t>(rank)], all[static_cast<std::size_t>(rank)]};
-      step.fill(rank, 0, weights[0]);
+      const goss_samples mine{all[static_cast<std::size_t>(rank)], 0};
+      std::array<goss_samples, 2> totals{};
+      step.fill(rank, 0, mine.weight);
       std::array<goss_request*, 2> requests{};
-      ok(goss_iaverage(3, step.tensors.data(), step.data.data(), weights.data(), requests.data()), "goss_iaverage");
-      ok(goss_iaverage(4, &step.tensors[3], &step.data[3], &weights[1], &requests[1]), "goss_iaverage");
+      ok(goss_iaverage(3, step.tensors.data(), step.data.data(), &mine, totals.data(), requests.data()),
+         "goss_iaverage");
+      ok(goss_iaverage(4, &step.tensors[3], &step.data[3], &mine, &totals[1], &requests[1]), "goss_iaverage");
       fails(goss_allreduce(step.tensors[1], step.data[1], GOSS_SUM), GOSS_ERR_ARGUMENT, {"under way"}, "a busy tensor");
       const goss_stats before = stats_of(comm);
       step.handles[4].reset();
       ok(goss_wait_all(2, requests.data()), "goss_wait_all");
       step.expect_exact_means(all, 0);
-      expect(weights[0] == 3 + 4 + 8 && weights[1] == weights[0], "the weights add up to ", weights[0], " and ",
-             weights[1]);
+      expect(totals[0].weight == 3 + 4 + 8 && totals[1].weight == totals[0].weight, "the weights add up to ",
+             totals[0].weight, " and ", totals[1].weight);
       expect(stats_of(comm).calls - before.calls == kMixed.size(), "each tensor counts as a call");
       expect(stats_of(step.tensors[1]).dense_bytes == 31 * 5 * 8, "a small tensor has its own statistics");
     });
@@ -411,8 +404,8 @@ TEST_CASE("NaN is spread over the whole list, or passes through its element, as 
       step.fill(rank, 0);
       if (rank == 1) step.values[0].set(3, kNaN);
       double weight = 2;
-      ok(step.average(&weight), "goss_average");
-      expect(weight == 6 && std::isnan(step.values[0][3]), "NaN is lost");
+      ok(step.average(weight), "goss_average");
+      expect(step.samples.weight == 6 && std::isnan(step.values[0][3]), "NaN is lost");
       for (const TypedValues& each : step.values)
         expect(std::isnan(each[0]) == (rule == "spread"), "element 0 is ", each[0]);
     });
@@ -427,7 +420,7 @@ TEST_CASE("NaN in one of the lists of a model fails all its lists, and the next 
       if (rank == 1 && wanted != GOSS_OK) step.values[0].set(7, kNaN);
       std::array<goss_request*, 2> requests{};
       for (std::size_t i = 0; i < 2; ++i)
-        ok(goss_iaverage(1, &step.tensors[i], &step.data[i], nullptr, &requests[i]), "goss_iaverage");
+        ok(goss_iaverage(1, &step.tensors[i], &step.data[i], nullptr, nullptr, &requests[i]), "goss_iaverage");
       for (goss_request*& request : requests) fails(goss_wait(&request), wanted, {}, "goss_wait");
     }
   });
@@ -438,10 +431,11 @@ TEST_CASE("when one of the lists of a model is refused, the others wait for the 
     Step step(comm, Model(2, {GOSS_FLOAT32, {300}}));
     step.fill(rank, 0);
     goss_request* request = nullptr;
-    ok(goss_iaverage(1, step.tensors.data(), step.data.data(), nullptr, &request), "goss_iaverage");
+    ok(goss_iaverage(1, step.tensors.data(), step.data.data(), nullptr, nullptr, &request), "goss_iaverage");
     void* const wrong = rank == 1 ? nullptr : step.data[1];
-    fails(goss_average(1, &step.tensors[1], &wrong, nullptr), GOSS_ERR_ARGUMENT, {"rank 1", "'t1'"}, "goss_average");
-    ok(goss_average(1, &step.tensors[1], &step.data[1], nullptr), "goss_average");
+    fails(goss_average(1, &step.tensors[1], &wrong, nullptr, nullptr), GOSS_ERR_ARGUMENT, {"rank 1", "'t1'"},
+          "goss_average");
+    ok(goss_average(1, &step.tensors[1], &step.data[1], nullptr, nullptr), "goss_average");
     ok(goss_wait(&request), "goss_wait");
     step.expect_exact_means({1, 1}, 0);
   });
@@ -456,7 +450,7 @@ TEST_CASE("a residual that an uncompressed tensor was given goes into its next a
       step.fill(rank, 0);
       step.values[0].set(0, 4 * rank);
       double weight = 1 + 2 * rank;
-      ok(step.average(&weight), "goss_average");
+      ok(step.average(weight), "goss_average");
       expect(step.values[0][0] == wanted, "the mean is ", step.values[0][0], " instead of ", wanted);
     }
   });
@@ -476,13 +470,14 @@ TEST_CASE("under on_failure=shrink an average is made again among the members th
       goss_step begun{};
       ok(goss_step_begin(comm.get(), &begun), "goss_step_begin");
       step.fill(rank, call, weight);
-      ok(step.average(&weight), "goss_average");
+      ok(step.average(weight), "goss_average");
       if (is_refused) {
         fails(goss_step_end(comm.get()), GOSS_ERR_ARGUMENT, {"weight of rank 0 is -1"}, "goss_step_end");
         continue;
       }
       ok(goss_step_end(comm.get()), "goss_step_end");
-      expect(weight == std::accumulate(weights.begin(), weights.end(), 0.0), "the weights add up to ", weight);
+      expect(step.samples.weight == std::accumulate(weights.begin(), weights.end(), 0.0), "total ",
+             step.samples.weight);
       step.expect_exact_means(weights, call);
     }
   });
@@ -507,9 +502,10 @@ TEST_CASE("a newcomer that follows the members gets their means and the sum of t
       ok(goss_step_begin(comm.get(), &begun), "goss_step_begin");
       step.fill(0, static_cast<int>(begun.batch));
       auto weight = static_cast<double>(1 + begun.batch % 5);
-      ok(step.average(&weight), "goss_average");
+      ok(step.average(weight), "goss_average");
       ok(goss_step_end(comm.get()), "goss_step_end");
-      for (std::size_t i = 0; i < 2000; ++i) model[i] += weight * (step.values[0][i % 9] + step.values[1][i]);
+      for (std::size_t i = 0; i < 2000; ++i)
+        model[i] += step.samples.weight * (step.values[0][i % 9] + step.values[1][i]);
       if (goss_comm_size(comm.get()) == 3) ++together;
       if (begun.rank < 0) ++followed;
     }

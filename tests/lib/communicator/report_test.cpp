@@ -72,7 +72,7 @@ Outcome run(const Job& job) {
       for (float& value : values) value = (moves ? value : 0) + job.scale(rank.number(), step) * normal(random);
       if (rank.number() == 1 && step >= job.spike_from) values.back() = 1e30F;
       const std::pair before(values, shard);
-      double weight = rank.number() == 0 ? job.first_weight : 1;
+      const goss_samples mine{rank.number() == 0 ? job.first_weight : 1, 0};
       void* const data = values.data();
       if (job.call == Job::Call::push) check(goss_pull(tensor, data, nullptr));
       const goss_status status =
@@ -81,7 +81,7 @@ Outcome run(const Job& job) {
               ? goss_comm_allreduce(comm.get(), data, data, job.count, GOSS_FLOAT32, GOSS_MEAN, "identity")
           : moves                          ? goss_mix(tensor, data)
           : is_sharded                     ? goss_reduce_scatter(tensor, data, 0, shard.data(), GOSS_MEAN)
-          : job.call == Job::Call::average ? goss_average(1, &tensor, &data, &weight)
+          : job.call == Job::Call::average ? goss_average(1, &tensor, &data, &mine, nullptr)
                                            : goss_allreduce(tensor, data, GOSS_MEAN);
       if (status != GOSS_ERR_NUMERIC) {
         check(status);
@@ -192,9 +192,9 @@ TEST_CASE("the report names a slow rank although no tensor and no size outlasts 
         goss_tensor* tensor = nullptr;
         if (has_tensors) check(goss_tensor_create(comm.get(), "w", GOSS_FLOAT32, 1, &count, nullptr, &tensor));
         if (has_tensors) rank.compute(rank.number() == 1 ? 1.5 : 1);
-        check(has_tensors ? goss_allreduce(tensor, values.data(), GOSS_SUM)
-                          : goss_comm_allreduce(comm.get(), values.data(), values.data(), count, GOSS_FLOAT32, GOSS_SUM,
-                                                ""));
+        check(has_tensors
+                  ? goss_allreduce(tensor, values.data(), GOSS_SUM)
+                  : goss_comm_allreduce(comm.get(), values.data(), values.data(), count, GOSS_FLOAT32, GOSS_SUM, ""));
         goss_tensor_destroy(tensor);
       }
       json report = report_of(comm.get());

@@ -111,10 +111,9 @@ TEST_CASE("every function refuses memory of another maker's GPU with words") {
     for (const std::size_t count : {std::size_t{1}, kCount}) {
       const TensorHandle tensor = make_tensor(comm.get(), "w", {count}, "int8");
       goss_tensor* const handle = tensor.get();
-      double weight = 1;
       is_refused(goss_allreduce(handle, foreign, GOSS_SUM), "goss_allreduce");
-      fails(goss_average(1, &handle, &memory, &weight), GOSS_ERR_UNSUPPORTED, {rank == 0 ? "libamdhip64" : "rank 0"},
-            "goss_average");
+      fails(goss_average(1, &handle, &memory, nullptr, nullptr), GOSS_ERR_UNSUPPORTED,
+            {rank == 0 ? "libamdhip64" : "rank 0"}, "goss_average");
       is_refused(goss_broadcast(handle, foreign, 0), "goss_broadcast");
       is_refused(goss_mix(handle, foreign), "goss_mix");
       is_refused(goss_tensor_residual(handle, foreign), "goss_tensor_residual");

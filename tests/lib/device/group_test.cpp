@@ -430,9 +430,11 @@ TEST_CASE("an average weighs device memory where it is, and the residuals have w
       Array<double> doubles(std::vector<double>(kLong, own), true);
       const std::array tensors = {handles[0].get(), handles[1].get(), handles[2].get()};
       const std::array<void*, 3> data = {small.data(), lossy.data(), doubles.data()};
-      double weight = weights[mine];
-      ok(goss_average(3, tensors.data(), data.data(), &weight), "goss_average");
-      expect(weight == 8 && small.values() == std::vector<float>(5, 14), "the small tensor has ", small.values()[0]);
+      const goss_samples samples{weights[mine], 0};
+      goss_samples total{};
+      ok(goss_average(3, tensors.data(), data.data(), &samples, &total), "goss_average");
+      expect(total.weight == 8 && small.values() == std::vector<float>(5, 14), "the small tensor has ",
+             small.values()[0]);
       expect(doubles.values() == std::vector<double>(kLong, 14), "the doubles have ", doubles.values()[0]);
       expect(job.group > 1 || describe(comm).find("summed on device") != std::string::npos, describe(comm));
       results[mine] = lossy.values();
@@ -486,8 +488,8 @@ TEST_CASE("a rank warns of values that blow up on its GPU") {
           Array<float> array(std::vector(kCount, value), true);
           goss_tensor* listed = tensor.get();
           void* const data = array.data();
-          double weight = 1;
-          ok(averages ? goss_average(1, &listed, &data, &weight) : goss_allreduce(listed, data, GOSS_MEAN), "the call");
+          ok(averages ? goss_average(1, &listed, &data, nullptr, nullptr) : goss_allreduce(listed, data, GOSS_MEAN),
+             "the call");
         }
       });
       CHECK(captured.text().starts_with("gossamer[1] warn"));

@@ -95,7 +95,7 @@ static void average(goss_tensor* const* tensors, void* const* data, int ranks, i
   for (int i = 0; i < TENSORS; ++i) {
     for (size_t j = 0; j < counts[i]; ++j) ((float*)data[i])[j] = base_of(i, j, step) + (float)rank;
   }
-  check(goss_average(TENSORS, tensors, data, NULL));
+  check(goss_average(TENSORS, tensors, data, NULL, NULL));
   for (int i = 0; i < TENSORS; ++i) {
     for (size_t j = 0; j < counts[i]; ++j) {
       const float mean = ((float*)data[i])[j];

@@ -87,14 +87,15 @@ void expect_exact_reductions(const Rank& me) {
 void expect_weighted_mean(const Rank& me) {
   const TensorHandle tensor = make_tensor(me.comm, "weighted", {1}, "identity", GOSS_FLOAT64);
   double value = me.number;
-  double weight = me.number;
+  goss_samples mine{static_cast<double>(me.number), 0};
+  goss_samples all{};
   goss_tensor* const list = tensor.get();
   void* const data = &value;
-  ok(goss_average(1, &list, &data, &weight), "goss_average");
-  expect(2 * weight == me.size * (me.size - 1), "the weights add up to ", weight);
+  ok(goss_average(1, &list, &data, &mine, &all), "goss_average");
+  expect(2 * all.weight == me.size * (me.size - 1), "the weights add up to ", all.weight);
   expect(std::abs(value - (2.0 * me.size - 1) / 3) < 1e-12, "the weighted mean is ", value);  // Σi² / Σi
-  weight = me.number == 5 ? -1 : 1;
-  expect_error(goss_average(1, &list, &data, &weight), GOSS_ERR_ARGUMENT, "the weight of rank 5 is -1");
+  mine.weight = me.number == 5 ? -1 : 1;
+  expect_error(goss_average(1, &list, &data, &mine, &all), GOSS_ERR_ARGUMENT, "the weight of rank 5 is -1");
 }
 
 TEST_CASE("many ranks get exact sums, the same bits, and errors that name a rank") {
@@ -110,12 +111,11 @@ TEST_CASE("many ranks get exact sums, the same bits, and errors that name a rank
     expect_weighted_mean(me);
     ok(goss_barrier(me.comm), "a barrier");
 
-    double weight = 1;
     std::vector<float> values(3, me.number == 41 ? NAN : 1);
     const TensorHandle tensor = make_tensor(me.comm, "w", {values.size()}, "identity");
     goss_tensor* const list = tensor.get();
     void* const data = values.data();
-    expect_error(goss_average(1, &list, &data, &weight), GOSS_ERR_NUMERIC, "the input of rank 41");
+    expect_error(goss_average(1, &list, &data, nullptr, nullptr), GOSS_ERR_NUMERIC, "the input of rank 41");
     expect_sum(me, tensor.get(), values.size());
 
     const std::size_t dims = me.number == 63 ? 9 : 8;

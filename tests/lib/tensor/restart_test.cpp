@@ -181,9 +181,9 @@ TEST_CASE("after a restart on fewer or more ranks, means get what the residuals 
         for (int call = way == "refused first" ? 0 : 1; call < 3; ++call) {
           std::vector<float> zeros(kCount, call == 0 ? NAN : 0);
           void* const data = zeros.data();
-          double weight = 1 + rank;
-          const goss_status status =
-              way == "weighted" ? goss_average(1, &tensor, &data, &weight) : goss_allreduce(tensor, data, GOSS_MEAN);
+          const goss_samples mine{1.0 + rank, 0};
+          const goss_status status = way == "weighted" ? goss_average(1, &tensor, &data, &mine, nullptr)
+                                                       : goss_allreduce(tensor, data, GOSS_MEAN);
           fails(status, call == 0 ? GOSS_ERR_NUMERIC : GOSS_OK, {}, way);
           if (rank == 0 && call > 0) means.add(zeros);
         }

@@ -116,15 +116,16 @@ Oracle::Result Program::sum() {
   compute(exact);
   std::vector<float> lossy = exact;
   const bool averages = job_.kind == Job::Kind::average;
-  double weight = averages ? static_cast<double>(1 + step_.batch % 3) : 1;
-  oracle_.contribute(process.number, step_.number, {exact, weight});
+  const goss_samples mine{averages ? static_cast<double>(1 + step_.batch % 3) : 1, 0};
+  goss_samples all{};
+  oracle_.contribute(process.number, step_.number, {exact, mine.weight});
   const std::array tensors = {tensor_, lossy_};
   const std::array<void*, 2> data = {exact.data(), lossy.data()};
   const std::size_t count = lossy_ != nullptr ? 2 : 1;
   std::array<goss_request*, 2> requests{};
   if (job_.is_blocking) work();
   if (averages) {
-    check(goss_iaverage(static_cast<int>(count), tensors.data(), data.data(), &weight, requests.data()),
+    check(goss_iaverage(static_cast<int>(count), tensors.data(), data.data(), &mine, &all, requests.data()),
           "goss_iaverage");
   }
   for (std::size_t i = 0; i < count && !averages; ++i) {

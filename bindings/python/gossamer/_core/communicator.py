@@ -333,10 +333,10 @@ class Comm(Closing):
         handles = _pointers([tensor.handle for tensor in tensors])
         places = [tensor._place(array) for tensor, array in zip(tensors, arrays)]
         data = _pointers([each.address for each in places])
-        total = self._room_for(weight)
+        mine, total = ctypes.byref(_library.Samples(as_weight(weight))), self._room_for_total()
         with self._blocking_call("comm.average()"):
-            self._end_call(library.goss_average(len(tensors), handles, data, ctypes.byref(total)), *places)
-        return total.value
+            self._end_call(library.goss_average(len(tensors), handles, data, mine, ctypes.byref(total)), *places)
+        return total.weight
 
     def iaverage(self, tensors: Iterable[Tensor], arrays: Iterable[Any], weight: float = 1) -> Request:
         """Starts `average`, and returns a `Request`. The request's `wait` returns the sum of the weights. Within a
@@ -344,10 +344,12 @@ class Comm(Closing):
         tensors, arrays = self._lists(tensors, arrays)
         places = [tensor._place(array) for tensor, array in zip(tensors, arrays)]
         handles, data = _pointers([tensor.handle for tensor in tensors]), _pointers([each.address for each in places])
-        total = self._room_for(weight)
+        mine, total = ctypes.byref(_library.Samples(as_weight(weight))), self._room_for_total()
         request = AverageRequest(self, total, *tensors)
         request._export, request._places = arrays, places
-        status = library.goss_iaverage(len(tensors), handles, data, ctypes.byref(total), ctypes.byref(request._handle))
+        status = library.goss_iaverage(
+            len(tensors), handles, data, mine, ctypes.byref(total), ctypes.byref(request._handle)
+        )
         self._posted(request, status)
         self._count_posted_call()
         return request
@@ -575,9 +577,9 @@ class Comm(Closing):
             refuse(f"there are {len(tensors)} tensors and {len(arrays)} arrays: pass one array for each tensor")
         return tensors, arrays
 
-    def _room_for(self, weight: float) -> ctypes.c_double:
-        """The library replaces the weight by the sum of the weights, and may do so again when the step ends."""
-        room = ctypes.c_double(as_weight(weight))
+    def _room_for_total(self) -> _library.Samples:
+        """The library writes the sum of the weights there, and may do so again when the step ends."""
+        room = _library.Samples()
         if self._in_step is not None:
             self._in_step.append(room)
         return room

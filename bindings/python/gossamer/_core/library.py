@@ -59,9 +59,10 @@ goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const g
 goss_status goss_tensors_of_arrays(goss_comm* comm, int model, int count, const goss_array* arrays,
                                    goss_tensor** tensors);
 goss_status goss_free_lists(goss_comm* comm, int model);
-goss_status goss_average(int count, goss_tensor* const* tensors, void* const* data, double* weight);
-goss_status goss_iaverage(int count, goss_tensor* const* tensors, void* const* data, double* weight,
-                          goss_request** request);
+goss_status goss_average(int count, goss_tensor* const* tensors, void* const* data, const goss_samples* mine,
+                         goss_samples* all);
+goss_status goss_iaverage(int count, goss_tensor* const* tensors, void* const* data, const goss_samples* mine,
+                          goss_samples* all, goss_request** request);
 goss_status goss_comm_allreduce(goss_comm* comm, const void* in, void* out, size_t count, goss_dtype dtype, goss_op op,
                                 const char* codec);
 goss_status goss_comm_iallreduce(goss_comm* comm, const void* in, void* out, size_t count, goss_dtype dtype, goss_op op,
@@ -201,6 +202,12 @@ class PoolInfo(ctypes.Structure):
         ("waits", ctypes.c_uint64),
         ("model", ctypes.c_uint64),
     ]
+
+
+class Samples(ctypes.Structure):
+    """goss_samples"""
+
+    _fields_ = [("weight", ctypes.c_double), ("loss", ctypes.c_double)]
 
 
 class Step(ctypes.Structure):

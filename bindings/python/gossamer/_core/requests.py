@@ -119,7 +119,7 @@ class Request:
 
 
 class AverageRequest(Request):
-    """Its array is the weight. Every `wait` reads that anew, since the end of a step may repeat the call."""
+    """Its array has the total. Every `wait` reads that anew, since the end of a step may repeat the call."""
 
     def wait(self) -> float:
-        return super().wait().value
+        return super().wait().weight

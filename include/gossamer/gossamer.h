@@ -312,7 +312,8 @@ GOSS_API goss_status goss_barrier(goss_comm* comm);
 
 /* Make one round of gossip: average the model in `data` with the neighbours' models, by the method that mixing= names
  * (docs/gossip.md). The default method, `average`, computes data <- w_ii data + sum over in-neighbours j of w_ij data_j
- * (D-PSGD, Lian et al., NeurIPS 2017). Under every=N only each Nth call exchanges (docs/outer.md).
+ * (D-PSGD, Lian et al., NeurIPS 2017). Under every=N only each Nth call exchanges, and without a named
+ * method or graph it takes an outer step (docs/outer.md).
  *
  * A rank waits only for its neighbours' messages of the same round. So two ranks may be as many rounds apart as there
  * are hops between them. Neighbours do not compare their calls: if a neighbour makes another call on the tensor, this
@@ -698,10 +699,10 @@ GOSS_API goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t 
  * steps. goss_push and goss_pull have no common steps, and are exempt.
  *
  * codec=auto may choose another codec than in the run that saved. Before its first call such a tensor goes on with
- * the state's codec, if `auto` can choose that. Likewise, outer steps keep the state's step unless outer= is named.
+ * the state's codec, if `auto` can choose that. Likewise, outer steps keep the state's optimiser unless outer= is named.
  *
- * Errors: CORRUPT (the bytes are incomplete or altered), MISMATCH (the bytes belong to another tensor). The tensor's
- * state is then unchanged. */
+ * Errors: CORRUPT (the bytes are incomplete or altered), MISMATCH (the bytes belong to another tensor, or a part of
+ * them would be lost). The tensor's state is then unchanged. */
 GOSS_API goss_status goss_tensor_load(goss_tensor* tensor, const void* buffer, size_t bytes);
 
 /* Restores the state that the tensor had when it was created. Call this on all ranks. */

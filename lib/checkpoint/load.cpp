@@ -200,7 +200,9 @@ bool StateLoader::has_same_neighbours() const {
 const Array* StateLoader::array_for(const Memory& memory, bool has_neighbours) const {
   const Array* const array = saved_.find(memory.name);
   if (array == nullptr || array->size != memory.bytes.size() || array->elements != memory.elements) return nullptr;
-  if (memory.kind == Kind::common) return array;
+  // Between neighbours each rank has a model and a momentum of its own, which must not become those of all ranks.
+  const bool was_apart = !saved_.mixing.empty() && name_in(saved_.mixing) != "mean";
+  if (memory.kind == Kind::common) return was_apart && !team_.gossip.between_neighbours ? nullptr : array;
   if (memory.kind == Kind::own || memory.kind == Kind::elements) return has_neighbours ? array : nullptr;
   const bool has_same_options =
       saved_.mixing == team_.gossip.mixing || parsed_mixing(saved_.mixing) == parsed_mixing(team_.gossip.mixing);
@@ -225,7 +227,7 @@ void StateLoader::expect_fitting_gossip() {
   const Array* const late = saved_.find("late.correction");
   const std::size_t width = size_of(CommonModel::precision_for(mixed_.shape().dtype));
   if (saved_.late_stage != 0 &&
-      (saved_.late_stage < 0 || saved_.late_stage > static_cast<int>(LateResult::Stage::arrived) || late == nullptr ||
+      (saved_.late_stage < 0 || saved_.late_stage > static_cast<int>(LateResult::Stage::replaces) || late == nullptr ||
        late->size / width < late->elements.count)) {
     fail(Status::corrupt, "the saved state of '", mixed_.name(), "' lacks the result of its late exchange");
   }

@@ -170,6 +170,7 @@ class Migration {
 
   [[nodiscard]] std::uint64_t outer_hash(std::string_view outer) const noexcept;
   [[nodiscard]] bool has_other_defaults() const;
+  [[nodiscard]] std::uint32_t hash_of_gossip(std::string_view outer, std::string_view mixing, std::uint64_t graph, int ranks) const;
   [[nodiscard]] bool has_outer(std::string_view outer) const;
   [[nodiscard]] Graph graph_under(std::string_view outer, std::string_view mixing, std::uint64_t graph) const;
   [[nodiscard]] bool have_ranks_moved() const;
@@ -240,7 +241,7 @@ SavedState Migration::finish() {
 void Migration::refuse_configuration() const {
   fail(
       Status::mismatch, "the state of '", tensor_.name(), "' is of an earlier version, and does not name its outer ",
-      "steps: load it with the codec, outer=, fragments=, late= and granularity= with which it was saved, and save it ",
+      "steps: load it with the codec, mixing=, outer=, fragments=, late= and granularity= with which it was saved, and save it ",
       "again");
 }
 
@@ -356,13 +357,15 @@ bool Migration::has_outer(std::string_view outer) const {
          graph_under(outer, team_.gossip.mixing, 0) != Graph::other || graph_under(outer, "average", 0) != Graph::other;
 }
 
-Migration::Graph Migration::graph_under(std::string_view outer, std::string_view mixing, std::uint64_t graph) const {
+std::uint32_t Migration::hash_of_gossip(std::string_view outer, std::string_view mixing, std::uint64_t graph, int ranks) const {
   const GossipChoice& choice = team_.gossip;
-  const std::array<std::uint64_t, 5> parts = {hash_text(mixing), hash_text(outer), graph,
-                                              static_cast<std::uint64_t>(team_.size), team_.config.survives ? 1U : 0U};
-  std::uint64_t hash = hash_on(hash_text(""), parts);
-  if (choice.in_fragments()) hash = hash_on(hash, std::array<std::uint64_t, 2>{choice.fragments, choice.late > 0});
-  const auto between_ranks = static_cast<std::uint32_t>(hash);
+  const std::array<std::uint64_t, 5> parts = {hash_text(mixing), hash_text(outer), graph, static_cast<std::uint64_t>(ranks), team_.config.survives ? 1U : 0U};
+  const std::array<std::uint64_t, 2> turns = {choice.fragments, choice.late > 0};
+  return static_cast<std::uint32_t>(hash_on(hash_on(hash_text(""), parts), std::span(turns).first(choice.in_fragments() ? 2 : 0)));
+}
+
+Migration::Graph Migration::graph_under(std::string_view outer, std::string_view mixing, std::uint64_t graph) const {
+  const std::uint32_t between_ranks = hash_of_gossip(outer, mixing, graph, team_.size);
   const Plan& plan = mixed_.plan();
   const HostMixing* const hosts = plan.host_mixing();
   if (mixed_.mixer() == nullptr) {
@@ -371,7 +374,7 @@ Migration::Graph Migration::graph_under(std::string_view outer, std::string_view
   }
   if (hosts == nullptr) return header_.gossip == between_ranks ? Graph::same : Graph::other;
   const std::string_view spec = hosts->hosts().spec();
-  hash = hash_on(between_ranks ^ hosts->hosts().fingerprint(), spec.substr(0, spec.find(":chords=")));
+  std::uint64_t hash = hash_on(between_ranks ^ hosts->hosts().fingerprint(), spec.substr(0, spec.find(":chords=")));
   hash = hash_on(hash, hosts->partners());
   const auto is_saved = [&](std::uint64_t wide) {
     return header_.gossip == static_cast<std::uint32_t>(wide ^ wide >> 32);
@@ -395,16 +398,23 @@ void Migration::add_gossip_memory() {
   tensor_.wait_for_exchange();
   mixed_.prepare_gossip();
   if (mixed_.gossip() == nullptr) refuse_configuration();
+  // every= alone used to mean gossip on a ring, whose memory is of no use to outer steps.
+  const bool may_be_of_ring = !choice.between_neighbours && !team_.config.names("mixing") && !team_.config.names("purpose");
+  if (may_be_of_ring && choice.in_fragments() && has_origin() && origin_.outer == 0) return;
   std::vector<std::string_view> outers = {choice.outer, "nesterov:rate=1,momentum=0.75", "adaptive:blend=off"};
   for (const OuterEntry& each : outer_optimisers()) outers.push_back(each.name);
   const auto outer = std::ranges::find_if(outers, [&](std::string_view each) { return has_outer(each); });
   if (outer == outers.end() && has_origin()) refuse_configuration();
   if (outer == outers.end()) return;
+  const std::optional<OuterRule> rule = outer_rule(*outer, state_.ranks);
+  const bool may_be_of_neighbours = !choice.between_neighbours && !choice.in_fragments() && !(rule && rule->is_isotropic) &&
+      header_.gossip != hash_of_gossip(*outer, "mean", team_.topology->fingerprint(), state_.ranks);
+  if (may_be_of_neighbours && may_be_of_ring) return;
+  if (may_be_of_neighbours && rule && state_.ranks == team_.size) refuse_configuration();
   state_.outer = hashed_outer_ = *outer;
   const Graph graph = mixed_.mixer() != nullptr && has_other_defaults()
                           ? Graph::other
                           : graph_under(*outer, choice.mixing, team_.topology->fingerprint());
-  const std::optional<OuterRule> rule = outer_rule(*outer, state_.ranks);
   const std::vector<Piece> fragments = pieces(rule);
   if (!add_common_parts(rule, fragments) && graph == Graph::other) return;
   state_.mixed = mixed_.shape().count();

@@ -390,6 +390,12 @@ TlsUse Config::tls_of_data() const noexcept {
   return encrypt == Encrypt::automatic && secret.origin() == Secret::Origin::drawn ? TlsUse::if_public : TlsUse::always;
 }
 
+std::string Config::compared() const {
+  const bool names_ring = names_topology && topology == "ring" && between_neighbours;
+  return sentence(common(), mix_codec.empty() ? "" : " mix_codec=" + mix_codec, names_ring ? " mix_graph=ring" : "",
+                  mixes && !mix_graph.empty() ? " mix_graph=" + mix_graph : "");
+}
+
 std::string Config::common() const {
   return sentence(
       "topology=", as_word(topology), " weights=", weights, " mixing=", as_word(mixing), " every=", every,
@@ -412,10 +418,7 @@ std::string Config::common() const {
       shrinks && needs_majority ? " quorum=majority" : "", empty_loss == 0 ? " empty_loss=zero" : "",
       fragments > 1 || late > 0 ? sentence(" fragments=", fragments, " late=", late) : "",
       max_norm_ratio ? sentence(" max_norm_ratio=", *max_norm_ratio) : "", report.empty() ? "" : " report=on",
-      period_seconds ? sentence(" period=", *period_seconds) : "", mix_codec.empty() ? "" : " mix_codec=" + mix_codec,
-      mixes && !mix_graph.empty() ? " mix_graph=" + mix_graph : "",
-      names_topology && topology == "ring" && between_neighbours ? " mix_graph=ring" : "",
-      kEncryptWords[static_cast<std::size_t>(encrypt)]);
+      period_seconds ? sentence(" period=", *period_seconds) : "", kEncryptWords[static_cast<std::size_t>(encrypt)]);
 }
 
 }  // namespace gossamer

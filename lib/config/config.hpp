@@ -18,8 +18,6 @@ namespace gossamer {
 /// Which tensors travel as one vector: none, small uncompressed ones, or all with the same lossy codec.
 enum class Granularity { tensor, bundle, model };
 
-/// The mean loss of a list call in which no rank has samples.
-
 /// Whether ranks that share memory sum there, and compress only what they exchange with other hosts.
 enum class Node {
   automatic,  ///< values that go uncompressed; compressed ones if there are several hosts
@@ -111,6 +109,8 @@ struct Config {
   [[nodiscard]] bool names(std::string_view key) const;
   /// The keys that must have the same values on all ranks, as one text.
   [[nodiscard]] std::string common() const;
+  /// The same, and the defaults that no key shows. The ranks compare this text.
+  [[nodiscard]] std::string compared() const;
   /// Follows from `encrypt` and `secret`.
   [[nodiscard]] TlsUse tls_of_data() const noexcept;
   /// Refers to this object.

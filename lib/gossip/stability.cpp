@@ -98,9 +98,10 @@ bool is_stable(const OuterRule& rule, std::string_view mixing, const Topology& g
 }
 
 OuterRule stable_under(OuterRule rule, const std::string& codec, const Shape& tensor) {
-  if (rule.is_isotropic || codec == "identity" || tensor.count() == 0) return rule;
+  if (rule.is_adaptive || codec == "identity" || tensor.count() == 0) return rule;
   if (find_codec(Spec::parse(codec).name).needs_matrix || !make_codec(codec, tensor).error_feedback) return rule;
   const double most = 1 / std::max(1 - contraction_of(codec, tensor, kTypicalStep), 1e-9);
+  if (rule.is_isotropic && most > 2) return rule;
   rule.alpha = std::min(rule.alpha, most);
   rule.beta = std::min(rule.beta, 1 - rule.alpha / most);
   return rule;

@@ -162,7 +162,7 @@ void Fragments::enter(Stage stage, const Fragment& fragment) noexcept {
 void Fragments::resume(LateResult saved) {
   late_.stage = Stage::none;
   if (saved.stage == Stage::none || late_.correction.empty()) return;
-  if (saved.stage != Stage::arrived && saved.fragment >= fragments_.size()) return;
+  if (!saved.has_arrived() && saved.fragment >= fragments_.size()) return;
   saved.correction.resize(std::max(saved.correction.size(), late_.correction.size()));
   changes_.resize(saved.correction.size());
   late_ = std::move(saved);
@@ -185,7 +185,7 @@ void Fragments::begin_again(Call& call, const CallData& model, const Fragment& f
 }
 
 std::optional<std::uint64_t> Fragments::owed() const noexcept {
-  return late_.stage == Stage::arrived || late_fragment() == nullptr ? std::nullopt : std::optional(late_.fragment);
+  return late_.has_arrived() || late_fragment() == nullptr ? std::nullopt : std::optional(late_.fragment);
 }
 
 void Fragments::owe_as_newcomer(std::optional<std::uint64_t> fragment) noexcept {
@@ -219,9 +219,10 @@ void Fragments::take_late(const Fragment& fragment) {
   const CommonModel::Part correction = part_of(late_.correction, fragment.range);
   fragment.outer_step->move_common_model(common_.next_step(false), values);
   common_.get(values);
-  kernels::add_scaled(values.type, values.values, correction.values, -1);
+  const bool was_dropped = fragment.outer_step->has_dropped_own_delta();
+  if (!was_dropped) kernels::add_scaled(values.type, values.values, correction.values, -1);
   kernels::copy(values.values, correction.values.data());
-  enter(Stage::arrived, fragment);
+  enter(was_dropped ? Stage::replaces : Stage::arrived, fragment);
 }
 
 /// The model is not touched.
@@ -240,10 +241,12 @@ Task Fragments::apply(Call& call, const CallData& model) {
   const Stopwatch watch(call.time.decode);
   if (begun != nullptr) take_late(*begun);
   if (model.refusal) co_return;  // The data are not the model, so a later call applies the correction.
-  if (std::exchange(late_.stage, Stage::none) != Stage::arrived) co_return;
+  const Stage stage = std::exchange(late_.stage, Stage::none);
+  if (stage < Stage::arrived) co_return;
   const CommonModel::Part weights = part_of(model, late_.elements);
   const CommonModel::Part values = part_of(changes_, late_.elements);
   convert_values(weights.type, weights.values, values.type, values.values);
+  if (stage == Stage::replaces) std::ranges::fill(values.values, std::byte{0});
   kernels::add_scaled(values.type, values.values, part_of(late_.correction, late_.elements).values, 1);
   convert_values(values.type, values.values, weights.type, weights.values);
 }

@@ -14,7 +14,8 @@ struct LateResult {
     none,              ///< No later call has anything to apply or to repeat.
     owed,              ///< The exchange must be made again if the members change.
     owed_by_newcomer,  ///< The same, and this rank has no x'.
-    arrived            ///< The correction is yet to be applied.
+    arrived,  ///< The correction is yet to be applied.
+    replaces  ///< The same for a rank that was left out: the correction is a, and replaces its model.
   };
 
   Stage stage = Stage::none;
@@ -23,6 +24,8 @@ struct LateResult {
   /// These numbers are x' until the mean arrives, and then a − x'. They have the common model's precision, and are as
   /// many as the longest fragment has. There are none without late=.
   std::vector<std::byte> correction{};
+
+  [[nodiscard]] bool has_arrived() const noexcept { return stage >= Stage::arrived; }
 };
 
 }  // namespace gossamer

@@ -39,6 +39,7 @@ Task OuterStep::average(const Exchange& exchange) {
   NormWatch& watch = plan_.norm_watch();
   const Team& team = plan_.team();
   const ElementRange elements = exchange.changes.elements();
+  has_dropped_own_delta_ = false;
   for (;; plan_.call().tag = plan_.next_tag()) {
     watch.expect_deltas([this, elements] { return magnitude_of(common_.precision(), common_.values(elements), {}); });
     try {
@@ -48,7 +49,7 @@ Task OuterStep::average(const Exchange& exchange) {
       if (!watch.blown_up()) throw;
       if (watch.blown_up() != team.rank) continue;
       std::ranges::fill(exchange.changes.values, std::byte{0});
-      team.observations->has_dropped_delta = true;
+      team.observations->has_dropped_delta = has_dropped_own_delta_ = true;
       team.log.warn(error.what(), ". Its steps since the last exchange are dropped. Check this rank's data");
     }
   }

@@ -48,6 +48,9 @@ class OuterStep {
   /// Rank 0 warns if this step finds the training diverging.
   void move_common_model(CommonModel::Step step, const CommonModel::Part& mean);
 
+  /// Whether the last average() has left this rank out, because its delta had blown up.
+  [[nodiscard]] bool has_dropped_own_delta() const noexcept { return has_dropped_own_delta_; }
+
   [[nodiscard]] std::vector<std::span<float>> isotropic_state() {
     return isotropic_ ? isotropic_->state() : std::vector<std::span<float>>();
   }
@@ -60,6 +63,7 @@ class OuterStep {
   void note_for_report(const CommonModel::Part& mean) const;
 
   Plan& plan_;
+  bool has_dropped_own_delta_ = false;
   CommonModel& common_;
   MoveJournal& journal_;
   std::optional<IsotropicMean> isotropic_;  // It exists if the model is flattened, and this part has matrices.

@@ -12,6 +12,7 @@ namespace {
 constexpr int kLead = 5 * kMagnitudesPerOctave;
 constexpr int kCallsInLead = 8;
 constexpr double kMaxRatioOfDeltas = 1000;
+constexpr int kMaxStrikes = 30;  // A momentum of 0.9 that has blown up dies away in far fewer exchanges.
 
 }  // namespace
 
@@ -53,12 +54,21 @@ std::optional<Error> NormWatch::judge_deltas(const Magnitudes& all, Magnitude ot
   };
   if (times <= written.value_or(kMaxRatioOfDeltas) || !(written || wrecks_model())) {
     usual_largest_ = static_cast<Magnitude>(std::max<int>(all.largest(), usual_largest_ - 1));
+    if (2 * drops_ > team_.size) usual_ = usual_largest_ = last_dropped_;  // Most ranks cannot be the exception.
+    strikes_ = std::exchange(drops_, 0) > 0 ? strikes_ + 2 : std::max(strikes_ - 1, 0);
     return std::nullopt;
   }
-  blown_up_ = all.rank_of_largest();
-  if (blown_up_ == team_.rank) team_.observations->times_larger = times;
-  return Error(Status::numeric, sentence("rank ", *blown_up_, " has moved '", tensor, "' ", general(times, 2),
-                                         " times as far as the other ranks"));
+  const int rank = all.rank_of_largest();
+  if (rank == team_.rank) team_.observations->times_larger = times;
+  const std::string text = sentence("rank ", rank, " has moved '", tensor, "' ", general(times, 2), " times as far as the other ranks");
+  if (strikes_ >= kMaxStrikes) {
+    strikes_ = 0;
+    return Error(Status::numeric, text + ", and leaving it out has not healed it. Check its data, or raise max_norm_ratio=");
+  }
+  blown_up_ = rank;
+  last_dropped_ = all.largest();
+  ++drops_;
+  return Error(Status::numeric, text);
 }
 
 /// A rank may well lead on one tensor, such as an expert that only its data use. So it must lead on most tensors.

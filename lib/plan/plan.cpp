@@ -270,12 +270,11 @@ void Plan::prepare_magnitudes(const DeviceAllocation& place) {
 }
 
 Task Plan::sum_with_carried(SumRequest request) {
-  const bool is_working_memory = request.op == Op::mean_of_changes;
-  is_working_memory ? state_.carried.add_to(shape_, request.data) : state_.carried.give(shape_, request.data);
+  state_.carried.give(shape_, request.data);
   try {
     co_await sum(request);
   } catch (...) {
-    if (!is_working_memory) state_.carried.take_back(request.data);
+    state_.carried.take_back(request.data);
     throw;
   }
   state_.carried.clear();

@@ -51,7 +51,7 @@ Secret drawn_secret(const DrawnKey& drawn) {
 
 /// What each rank tells all others first.
 struct Introduction {
-  std::uint64_t config = 0;  // hash of the version and of Config::common()
+  std::uint64_t config = 0;  // hash of the version and of Config::compared()
   Place place;
   std::uint32_t cores = 0;     // of Cores::pool
   std::uint32_t tag_salt = 0;  // random; the communicator has a hash of all ranks' salts
@@ -186,7 +186,7 @@ void TeamBuilder::build(const std::vector<Introduction>& all, Listener listener)
 }
 
 void TeamBuilder::introduce(Introduction& mine, const Place& place) {
-  const std::string common = config_.common();
+  const std::string common = config_.compared();
   mine.secret = secret_source(config_, bootstrap_);
   if (mine.secret == SecretSource::rank_0 && team_.rank == 0) fill_randomly(mine.key.emplace());
   if (before_ == nullptr) mine.misspelt = hash_of_misspelt_variables();
@@ -225,7 +225,7 @@ void TeamBuilder::fail_for_configuration(std::size_t rank) {
   const std::vector<Blob> texts = gather_blobs(bootstrap_, [this] {
     Blob blob;
     append_text(blob, goss_version());
-    append_text(blob, config_.common().substr(0, kLongestText));
+    append_text(blob, config_.compared().substr(0, kLongestText));
     return blob;
   });
   ByteReader theirs(texts[rank]);

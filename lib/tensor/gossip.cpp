@@ -52,7 +52,7 @@ std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerpri
   }
   if (std::holds_alternative<MeanOfGroup>(method.kind)) return std::make_unique<GroupMean>(plan);
   std::optional<OuterRule> rule = outer_rule(outer, team.size);
-  if (rule) rule = stable_under(*rule, plan.registered_codec(), plan.shape());
+  if (rule && (!plan.exact() || team.config.shrinks)) rule = stable_under(*rule, plan.registered_codec(), plan.shape());
   if (team.gossip.in_fragments()) return std::make_unique<Fragments>(plan, rule.value_or(OuterRule()));
   const bool loses_nothing = plan.exact() && size_of(plan.shape().dtype) > 2;
   if (loses_nothing && !rule) return std::make_unique<MeanOfAllRanks>(plan);

@@ -164,6 +164,16 @@ TEST_CASE("released states of GOSSTSR4 go on under another codec and another out
   }
 }
 
+TEST_CASE("released states of every= alone, which meant gossip, give outer steps one model") {
+  for (ReleasedCase& each : read_released(test::source_path("tests/compat/bc76053b-ring"))) {
+    INFO(each.text());
+    if (each.config.find("late=") != std::string::npos) continue;
+    const std::vector<std::vector<float>> results = run_released(each);
+    const auto first_call = [&](std::size_t rank) { return std::span(results[rank]).first(results[rank].size() / 2); };
+    CHECK(std::ranges::equal(first_call(0), first_call(1)));
+  }
+}
+
 TEST_CASE("released states of several hosts open wherever the ranks are, with all of their residuals") {
   for (const fs::path& folder : released_versions()) {
     for (const ReleasedCase& each : read_released(folder)) {

@@ -131,21 +131,24 @@ class States(WeightedCase):
 
         self.expect_as_alone(self.results(Job(3, work)), batches_of(counts))
 
-    def test_an_overflow_reaches_all_ranks_unless_its_weight_is_0_and_spares_the_checkpoint(self):
+    def test_an_overflow_reaches_all_ranks_unless_its_weight_is_0_and_leaves_no_residual(self):
         def work(rank):
             dist.init_process_group("gloo")
             model, config = Network(), "codec=topk:ratio=0.1 node=off"
             wrapped, state = wrap(model, config)
             found = []
             for weights in [2, 0], [2, 1]:
-                before = as_bytes(state.state_dict())
                 model.zero_grad()
                 state.set_weight(weights[rank])
                 (wrapped(samples(rank, 2)).mean() * (math.inf if rank else 1)).backward()
                 found.append(bool(model.layers[0].weight.grad.isfinite().all()))
             plain = State(model, config)
             plain.load_state_dict(state.state_dict())
-            return found, as_bytes(state.state_dict()) == before, as_bytes(plain.state_dict()) == before
+            is_loaded = as_bytes(plain.state_dict()) == as_bytes(state.state_dict())
+            model.zero_grad()
+            state.set_weight(1)
+            (wrapped(samples(rank, 2)).mean() * 0).backward()
+            return found, is_loaded, not any(each.grad.any() for each in model.parameters() if each.grad is not None)
 
         self.assertEqual(self.results(Job(2, work)), [([True, False], True, True)] * 2)
 

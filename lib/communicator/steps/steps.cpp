@@ -288,7 +288,7 @@ void Steps::forget(const TensorSlot& slot) {
 void Steps::describe_program() {
   if (std::exchange(is_described_, true)) return;
   std::string text = sentence("gossamer ", goss_version(), "\n");
-  for (const char letter : training_.config.common()) text += letter == ' ' ? '\n' : letter;
+  for (const char letter : training_.config.compared()) text += letter == ' ' ? '\n' : letter;
   text += "\n";
   for (const TensorSlot* const slot : training_.comm->tensors().registered()) {
     const Shape& shape = slot->tensor->shape();

@@ -220,6 +220,14 @@ TEST_CASE("the estimates of gossip outlast another codec, and reach the ranks of
   }
 }
 
+TEST_CASE("outer steps after gossip give all ranks one model") {
+  Run run{.ranks = 4, .config = "every=2 node=off outer=nesterov:momentum=0.3"};
+  run.go_on("topology=ring", [](Trainee& own, int) { own.train(0, 6); });
+  REQUIRE(run.values[0] != run.values[1]);
+  run.go_on("", [](Trainee& own, int) { own.train(6, 10); });
+  CHECK(run.values[0] == run.values[1]);
+}
+
 TEST_CASE("models meet after a resume under another method, graph or weights") {
   for (const std::string now :
        {"mixing=choco topology=complete", "mixing=choco topology=ring weights=lazy", "mixing=dcd"}) {

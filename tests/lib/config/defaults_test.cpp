@@ -170,6 +170,58 @@ TEST_CASE("an outer step leaves out a rank that has blown up, as if that rank ha
   }
 }
 
+TEST_CASE("under late= a rank that has blown up gets the common model, and is left out only once") {
+  const std::vector<Floats> models = on_each(3, "transport=inproc every=4 late=2", [](goss_comm* comm, int rank) {
+    Trainee own(make_tensor(comm, "w", {64, 64}, ""), kCount, rank);
+    own.set(Floats(kCount, 1));
+    own.flush();
+    int drops = 0;
+    for (int step = 0; step < 60; ++step) {
+      Floats values = own.values();
+      const Floats noise = normal_values(2, rank, step, kCount);
+      for (std::size_t i = 0; i < kCount; ++i)
+        values[i] += 0.1F * (1 - values[i]) + (rank == 1 && step == 14 ? 1e13F : 0.01F) * noise[i];
+      own.set(values);
+      ok(own.mix(), "goss_mix");
+      int dropped = 0;
+      ok(goss_mix_dropped(comm, &dropped), "goss_mix_dropped");
+      drops += dropped;
+    }
+    expect(drops == (rank == 1 ? 1 : 0), drops, " exchanges have left this rank out");
+    return own.values();
+  });
+  for (const Floats& each : models) CHECK(largest_of(each) < 1.3);
+}
+
+TEST_CASE("ranks that keep moving far are the rule if they are most, and otherwise an error") {
+  const auto moved = [](int far_ranks) {
+    return on_each(4, "transport=inproc every=2 outer=none", [&](goss_comm* comm, int rank) {
+      Trainee own(make_tensor(comm, "w", {64, 64}, ""), kCount, rank);
+      own.set(Floats(kCount, 1e-3F));
+      own.flush();
+      for (int step = 0; step < 50; ++step) {
+        Floats values = own.values();
+        for (float& each : values) each += rank < far_ranks && step >= 4 ? 1e-2F : 1e-6F;
+        own.set(values);
+        ok(own.mix(), "goss_mix");
+      }
+      return own.values();
+    });
+  };
+  CHECK(moved(3)[0][0] == doctest::Approx(0.75 * 44 * 1e-2).epsilon(0.01).scale(0));
+  CHECK_THROWS_WITH(moved(1), doctest::Contains("leaving it out has not healed it"));
+}
+
+TEST_CASE("goss_push ignores every=") {
+  CHECK_NOTHROW(on_each(2, "transport=inproc every=30", [](goss_comm* comm, int) {
+    Floats model(kCount);
+    const TensorHandle tensor = make_tensor(comm, "w", {kCount}, "");
+    ok(goss_push(tensor.get(), model.data()), "goss_push");
+    ok(goss_barrier(comm), "goss_barrier");
+    return model;
+  }));
+}
+
 TEST_CASE("a rank that does all the learning is not left out") {
   const std::vector<Floats> models = on_each(2, "transport=inproc every=2 outer=none", [](goss_comm* comm, int rank) {
     Trainee own(make_tensor(comm, "w", {64, 64}, ""), kCount, rank);
@@ -202,7 +254,7 @@ TEST_CASE("an outer momentum with a sparse codec gets as near as the plain mean,
                           }).front());
       };
       const float plain = distance_under("none");
-      for (const std::string outer : {"nesterov", "slowmo", "bmuf"})
+      for (const std::string outer : {"nesterov", "slowmo", "bmuf", "iso"})
         CHECK_MESSAGE(distance_under(outer) < std::max(2 * plain, largest_of(normal_values(1, 0, 0, 1024)) / 100),
                       codec, " ", outer, " on ", ranks);
     }

@@ -233,7 +233,7 @@ TEST_CASE("NaN on one rank is an error of all in the call that would apply the r
 TEST_CASE("moves of a bfloat16 model add up in the common model, although their mean is too small for the type") {
   ThreadGroup group(4);
   CHECK_NOTHROW(run_ranks(4, [&](int rank) {
-    const CommHandle comm = make_comm(group, rank, kMean + "every=2 fragments=2");
+    const CommHandle comm = make_comm(group, rank, kMean + with_plain_defaults("every=2 fragments=2"));
     const TensorHandle tensor = make_tensor(comm.get(), "w", {2}, "", GOSS_BFLOAT16);
     std::array<std::uint16_t, 2> x{float_to_bfloat16(1), float_to_bfloat16(1)};
     for (int step = 0; step < 18; ++step) {

@@ -699,7 +699,8 @@ GOSS_API goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t 
  * steps. goss_push and goss_pull have no common steps, and are exempt.
  *
  * codec=auto may choose another codec than in the run that saved. Before its first call such a tensor goes on with
- * the state's codec, if `auto` can choose that. Likewise, outer steps keep the state's optimiser unless outer= is named.
+ * the state's codec, if `auto` can choose that. Likewise, outer steps keep the state's optimiser unless outer= is
+ * named.
  *
  * Errors: CORRUPT (the bytes are incomplete or altered), MISMATCH (the bytes belong to another tensor, or a part of
  * them would be lost). The tensor's state is then unchanged. */

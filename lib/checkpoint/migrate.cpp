@@ -170,7 +170,8 @@ class Migration {
 
   [[nodiscard]] std::uint64_t outer_hash(std::string_view outer) const noexcept;
   [[nodiscard]] bool has_other_defaults() const;
-  [[nodiscard]] std::uint32_t hash_of_gossip(std::string_view outer, std::string_view mixing, std::uint64_t graph, int ranks) const;
+  [[nodiscard]] std::uint32_t hash_of_gossip(std::string_view outer, std::string_view mixing, std::uint64_t graph,
+                                             int ranks) const;
   [[nodiscard]] bool has_outer(std::string_view outer) const;
   [[nodiscard]] Graph graph_under(std::string_view outer, std::string_view mixing, std::uint64_t graph) const;
   [[nodiscard]] bool have_ranks_moved() const;
@@ -239,10 +240,10 @@ SavedState Migration::finish() {
 }
 
 void Migration::refuse_configuration() const {
-  fail(
-      Status::mismatch, "the state of '", tensor_.name(), "' is of an earlier version, and does not name its outer ",
-      "steps: load it with the codec, mixing=, outer=, fragments=, late= and granularity= with which it was saved, and save it ",
-      "again");
+  fail(Status::mismatch, "the state of '", tensor_.name(), "' is of an earlier version, and does not name its outer ",
+       "steps: load it with the codec, mixing=, outer=, fragments=, late= and granularity= with which it was saved, "
+       "and save it ",
+       "again");
 }
 
 // ---- Whose state it is, and the memory of sums ----------------------------------------------------------------------
@@ -357,11 +358,14 @@ bool Migration::has_outer(std::string_view outer) const {
          graph_under(outer, team_.gossip.mixing, 0) != Graph::other || graph_under(outer, "average", 0) != Graph::other;
 }
 
-std::uint32_t Migration::hash_of_gossip(std::string_view outer, std::string_view mixing, std::uint64_t graph, int ranks) const {
+std::uint32_t Migration::hash_of_gossip(std::string_view outer, std::string_view mixing, std::uint64_t graph,
+                                        int ranks) const {
   const GossipChoice& choice = team_.gossip;
-  const std::array<std::uint64_t, 5> parts = {hash_text(mixing), hash_text(outer), graph, static_cast<std::uint64_t>(ranks), team_.config.survives ? 1U : 0U};
+  const std::array<std::uint64_t, 5> parts = {hash_text(mixing), hash_text(outer), graph,
+                                              static_cast<std::uint64_t>(ranks), team_.config.survives ? 1U : 0U};
   const std::array<std::uint64_t, 2> turns = {choice.fragments, choice.late > 0};
-  return static_cast<std::uint32_t>(hash_on(hash_on(hash_text(""), parts), std::span(turns).first(choice.in_fragments() ? 2 : 0)));
+  return static_cast<std::uint32_t>(
+      hash_on(hash_on(hash_text(""), parts), std::span(turns).first(choice.in_fragments() ? 2 : 0)));
 }
 
 Migration::Graph Migration::graph_under(std::string_view outer, std::string_view mixing, std::uint64_t graph) const {
@@ -399,7 +403,8 @@ void Migration::add_gossip_memory() {
   mixed_.prepare_gossip();
   if (mixed_.gossip() == nullptr) refuse_configuration();
   // every= alone used to mean gossip on a ring, whose memory is of no use to outer steps.
-  const bool may_be_of_ring = !choice.between_neighbours && !team_.config.names("mixing") && !team_.config.names("purpose");
+  const bool may_be_of_ring =
+      !choice.between_neighbours && !team_.config.names("mixing") && !team_.config.names("purpose");
   if (may_be_of_ring && choice.in_fragments() && has_origin() && origin_.outer == 0) return;
   std::vector<std::string_view> outers = {choice.outer, "nesterov:rate=1,momentum=0.75", "adaptive:blend=off"};
   for (const OuterEntry& each : outer_optimisers()) outers.push_back(each.name);
@@ -407,7 +412,8 @@ void Migration::add_gossip_memory() {
   if (outer == outers.end() && has_origin()) refuse_configuration();
   if (outer == outers.end()) return;
   const std::optional<OuterRule> rule = outer_rule(*outer, state_.ranks);
-  const bool may_be_of_neighbours = !choice.between_neighbours && !choice.in_fragments() && !(rule && rule->is_isotropic) &&
+  const bool may_be_of_neighbours =
+      !choice.between_neighbours && !choice.in_fragments() && !(rule && rule->is_isotropic) &&
       header_.gossip != hash_of_gossip(*outer, "mean", team_.topology->fingerprint(), state_.ranks);
   if (may_be_of_neighbours && may_be_of_ring) return;
   if (may_be_of_neighbours && rule && state_.ranks == team_.size) refuse_configuration();

@@ -206,7 +206,9 @@ constexpr std::array kRules = {
          "'{tensor}' is {bucket}; goss_push and goss_pull take uncompressed tensors that travel alone: leave "
          "granularity= out"},
     Rule{Refused::push, "a lossy codec", "gossip without rounds",
- [](const Combination& given) { return compresses_alone(given) && given.tensor.codec != given.config.mix_codec; },
+         [](const Combination& given) {
+           return compresses_alone(given) && given.tensor.codec != given.config.mix_codec;
+         },
          "'{tensor}' has codec {codec}; goss_push and goss_pull take uncompressed tensors: register it with codec "
          "identity"},
     Rule{Refused::push, "a mixing= with push-sum weights", "gossip without rounds",

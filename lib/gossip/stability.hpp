@@ -21,7 +21,8 @@ namespace gossamer {
 /// The rule for outer steps of mixing=mean through this codec. Error feedback delays the deltas, and a momentum on
 /// delayed deltas overshoots. So the rule amplifies a lasting delta by at most 1 / (1 − δ), where δ is the codec's
 /// contraction: first its momentum is lowered, and then its rate. Matrix codecs keep far more of real deltas than of a
-/// random sample, and are exempt. So is outer=adaptive, which finds its own size, and outer=iso unless δ is below a half.
+/// random sample, and are exempt. So is outer=adaptive, which finds its own size, and outer=iso unless δ is below a
+/// half.
 [[nodiscard]] OuterRule stable_under(OuterRule rule, const std::string& codec, const Shape& tensor);
 
 }  // namespace gossamer

@@ -14,8 +14,8 @@ struct LateResult {
     none,              ///< No later call has anything to apply or to repeat.
     owed,              ///< The exchange must be made again if the members change.
     owed_by_newcomer,  ///< The same, and this rank has no x'.
-    arrived,  ///< The correction is yet to be applied.
-    replaces  ///< The same for a rank that was left out: the correction is a, and replaces its model.
+    arrived,           ///< The correction is yet to be applied.
+    replaces           ///< The same for a rank that was left out: the correction is a, and replaces its model.
   };
 
   Stage stage = Stage::none;

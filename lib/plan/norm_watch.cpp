@@ -60,10 +60,12 @@ std::optional<Error> NormWatch::judge_deltas(const Magnitudes& all, Magnitude ot
   }
   const int rank = all.rank_of_largest();
   if (rank == team_.rank) team_.observations->times_larger = times;
-  const std::string text = sentence("rank ", rank, " has moved '", tensor, "' ", general(times, 2), " times as far as the other ranks");
+  const std::string text =
+      sentence("rank ", rank, " has moved '", tensor, "' ", general(times, 2), " times as far as the other ranks");
   if (strikes_ >= kMaxStrikes) {
     strikes_ = 0;
-    return Error(Status::numeric, text + ", and leaving it out has not healed it. Check its data, or raise max_norm_ratio=");
+    return Error(Status::numeric,
+                 text + ", and leaving it out has not healed it. Check its data, or raise max_norm_ratio=");
   }
   blown_up_ = rank;
   last_dropped_ = all.largest();

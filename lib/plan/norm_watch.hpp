@@ -69,7 +69,7 @@ class NormWatch {
   Magnitude usual_ = 0;          // The second largest magnitude in the recent calls with this op.
   Magnitude usual_largest_ = 0;  // The largest magnitude in the recent outer steps.
   Magnitude last_dropped_ = 0;
-  int drops_ = 0;  // So many ranks have been left out of the present outer step.
+  int drops_ = 0;    // So many ranks have been left out of the present outer step.
   int strikes_ = 0;  // An outer step that leaves a rank out adds two, and any other takes one away.
   std::function<Magnitude()> of_model_;
   std::optional<int> blown_up_;

@@ -95,7 +95,8 @@ inline Models mixed(const Setting& setting, int ranks, int rounds) {
     const CommHandle comm =
         make_comm(group, rank,
                   "transport=inproc min_compress=0 topology=" + setting.topology + " mixing=" + setting.mixing + " " +
-                      setting.more + ((setting.topology + setting.more).find("weights=") == std::string::npos ? " weights=auto" : ""));
+                      setting.more +
+                      ((setting.topology + setting.more).find("weights=") == std::string::npos ? " weights=auto" : ""));
     const TensorHandle tensor = make_tensor(comm.get(), "w", {kRows, kColumns}, setting.codec);
     std::vector<float> model = start_of(rank);
     for (int round = 0; round < rounds; ++round) ok(goss_mix(tensor.get(), model.data()), setting.mixing);

@@ -12,7 +12,7 @@ string(JOIN "|" spinning failure_test gossip_failure_test fortran.* interposer[.
 # Slow, but in every .ci/run: the Python package with State, Outer and Group; what released versions have saved; pairs;
 # members under simulated faults; a solver that feeds PyTorch; strangers.
 string(JOIN "|" core "python[.](gossamer|arrays|torch|members|training|weights|scripts|outer_scripts|outer_memory|gossip|waits|own_codecs|comparison|pool)"
-  python[.]states python[.]state_files released.* pairs.* members[.]simulator pool[.]coupled_tutorial closed_jobs)
+  python[.]states python[.]ddp python[.]state_files released.* pairs.* members[.]simulator pool[.]coupled_tutorial closed_jobs)
 
 # A minute and more each.
 string(JOIN "|" long crowd[.]one_by_one docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal

@@ -25,6 +25,7 @@ class Acts:
     shows_in: str = "bits bytes_sent choices"  # the fields of a Result in which the effect counts
     under: troubles.Trouble = troubles.CALM
     sharp: str = None  # takes the place of the samples under that trouble, and would spoil other runs
+    lax: str = None  # is tried after the samples, where the default acts as they do
 
 
 class Carries(Acts):
@@ -69,7 +70,7 @@ KEYS = {
     "threads": Carries("2", "threads"),
     "progress": Carries("polling", "threads"),
     "nonfinite": Acts("pass spread", "end mishaps health", troubles.NAN),
-    "max_norm_ratio": Acts("1000", "end mishaps health", troubles.HUGE_VALUE),
+    "max_norm_ratio": Acts("1000", "end mishaps health", troubles.HUGE_VALUE, lax="1e30"),
     "on_failure": Carries("continue shrink", "end", troubles.DEATH),
     "quorum": Carries("majority", "end", troubles.DEATH),
     "patience": Carries("50", "end bits", troubles.FREEZE, sharp="0.05"),
@@ -139,7 +140,7 @@ VOTES = "codec=signsgd|signum call!=mix|push|Gossip"
 #: These codecs are coarse and biased, and need the error feedback that a call without a tensor lacks.
 WITHOUT_FEEDBACK = (
     "call=comm.allreduce codec=efsign|onebit|3lc|int4|thc|topk|threshold|aji|dgc|sgc|variance|stc|qsparse|gtopk|oktopk"
-    "|strom|dryden|sketchml|randomk|randomblock|sketch"
+    "|strom|dryden|sketchml|randomk|randomblock|sketch|ternary"
 )
 
 #: These features delay, distort or amplify the updates, so their user chooses the learning rate anew.

@@ -154,6 +154,7 @@ class Trial:
         spreads_by_chance = runs.waits_for_nobody(job)
         fields = kind.shows_in.removesuffix(" health") if spreads_by_chance else kind.shows_in
         values = dict.fromkeys([kind.sharp] if kind.sharp else [job[key], *features.samples_of(key)[:3]])
+        values.update({kind.lax: None} if kind.lax else {})
         jobs = job, *(job.with_(**changes) for changes in LARGER_JOBS)
         for larger, timeout, value in itertools.product(jobs, _timeouts_for(kind.under, job), values):
             script = dataclasses.replace(self.short, trouble=kind.under, timeout=timeout)
@@ -251,6 +252,8 @@ class Trial:
             return None
         law = self.comes_together if runs.call_of(self.job).has_own_model else self.learns
         sentence = law(lambda script: resumed(script, self._quick_twin()))
+        if sentence and resumed(self.short, self._quick_twin()).refusal:
+            return None  # Only a job that shrinks adapts its topology to the hosts.
         return sentence if sentence and not law() else None
 
     # ---- Whatever the report advises is accepted when followed, and differs from what the job has --------------------

@@ -2,6 +2,7 @@
 
 import inspect
 import os
+import pickle
 
 import calls
 import gossamer.torch
@@ -64,10 +65,10 @@ class TorchCall(calls.Call):
         return True
 
     def save(self):
-        return self.wrapper.state_dict()
+        return pickle.dumps(self.wrapper.state_dict())  # Tensors would travel as files of a process that has ended.
 
     def load(self, state):
-        self.wrapper.load_state_dict(state)
+        self.wrapper.load_state_dict(pickle.loads(state))
 
     def close(self):
         self.wrapper.close()

@@ -77,7 +77,7 @@ def bound_of(own_squares: float, move: torch.Tensor) -> float:
 
 def follows_the_formulas():
     model = module()
-    with gossamer.torch.Outer(model, "every=3") as outer:
+    with gossamer.torch.Outer(model, "every=3 codec=identity") as outer:
         by_hand = copy.deepcopy(model)
         train(model, outer, range(9))
     common = [each.detach().clone() for each in by_hand.parameters()]

@@ -26,7 +26,7 @@ import gossamer
 import gossamer.torch
 from gossamer._checks.replicas import gather_json
 from gossamer._core import library as _library
-from gossamer._core.config import final_word, given, says, with_outer_defaults
+from gossamer._core.config import final_word, given, says
 from tests.ranks import run_processes, run_threads
 
 
@@ -184,10 +184,14 @@ class Configurations(unittest.TestCase):
                 self.assertEqual(given(final_word("job", value), "job"), value)
 
     def test_only_the_mean_of_all_ranks_gets_the_isotropic_outer_step(self) -> None:
+        def outer_under(config):
+            with gossamer.Comm(f"purpose=outer transport=inproc {config}", (0, 1, lambda mine: [mine])) as comm:
+                return comm.config_value("outer")
+
         for config in "", "mixing=mean", '"mixing=mean"', "mixing='mean'", "mixing==mean", "job='a mixing=choco'":
-            self.assertIn("outer=adaptive", with_outer_defaults(config))
+            self.assertEqual(outer_under(config), "adaptive")
         for config in "mixing=average", '"mixing=average"', "mixing==average", "mixing='choco:gamma=0.5'":
-            self.assertIn("outer=none", with_outer_defaults(config))
+            self.assertEqual(outer_under(config), "none")
 
 
 class NumbersOfNumPy(unittest.TestCase):

@@ -144,7 +144,7 @@ class WorkOfAStep(Case):
 class Graph(Case):
     def test_neighbours_and_gap_are_those_of_the_mixing_matrix(self):
         def work(rank):
-            with gossamer.Comm(f"topology=one-peer-exponential {TCP}") as changing, gossamer.Comm(TCP) as ring:
+            with gossamer.Comm(TCP) as changing, gossamer.Comm(f"topology=ring weights=auto {TCP}") as ring:
                 return changing.neighbours(1), changing.spectral_gap(), ring.neighbours(), ring.spectral_gap()
 
         for rank, (second, exact, around, gap) in enumerate(self.results(Job(4, work))):

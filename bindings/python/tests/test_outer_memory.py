@@ -86,8 +86,8 @@ class InPlace(Case):
     def test_a_refused_exchange_leaves_each_rank_its_weights(self):
         def work(rank):
             model = square()
-            with Outer(model, "every=1 codec=int4 max_norm_ratio=100") as outer:
-                own = noise(rank) * (1e9 if rank == 1 else 1)
+            with Outer(model, "every=1 codec=int4") as outer:
+                own = noise(rank) * (1e32 if rank == 1 else 1)  # Orthogonalising would overflow.
                 model.weight.data += own
                 with self.assertRaises(gossamer.Error) as caught:
                     outer.step()

@@ -535,27 +535,41 @@ class Wrappers(Case):
 
 
 class Defaults(Case):
-    def test_a_text_that_says_nothing_of_the_exchange_gets_one_warning(self):
+    def test_a_text_changes_only_the_keys_that_it_names(self):
         def work(rank, texts, environment):
             os.environ.update(environment)
-            with contextlib.redirect_stderr(io.StringIO()) as said, Outer(square(), *texts) as outer:
-                for _ in range(3):
-                    outer.step()
-                return said.getvalue().count('"every=30 codec=int4"'), outer.comm.config_value("every")
+            with Outer(square(), *texts) as outer:
+                return " ".join(map(outer.comm.config_value, ("every", "codec", "mixing", "outer")))
 
         for texts, environment, wanted in (
-            (["timeout=600"], {}, (1, "1")),
-            (["outer=nesterov"], {}, (1, "1")),
-            ([""], {}, (1, "1")),
-            ([], {}, (0, "30")),
-            (["timeout=600 every=1"], {}, (0, "1")),
-            (["codec=int8"], {}, (0, "1")),
-            (["mixing=average"], {}, (0, "1")),
-            (["timeout=600 log=error"], {}, (0, "1")),
-            (["timeout=600"], {"GOSSAMER_EVERY": "5"}, (0, "5")),
+            ([], {}, "30 int4 mean adaptive"),
+            (["timeout=600"], {}, "30 int4 mean adaptive"),
+            (["outer=nesterov"], {}, "30 int4 mean nesterov"),
+            (["every=1"], {}, "1 int4 mean adaptive"),
+            (["codec=int8"], {}, "30 int8 mean adaptive"),
+            (["mixing=average"], {}, "1 identity average none"),
+            (["timeout=600"], {"GOSSAMER_EVERY": "5"}, "5 int4 mean adaptive"),
         ):
             with self.subTest(texts=texts, environment=environment):
                 self.assertEqual(self.results(Job(2, work, texts, environment))[0], wanted)
+
+    def test_a_rank_that_blows_up_is_healed(self):
+        def work(rank):
+            torch.manual_seed(rank)
+            model = square()
+            optimizer = torch.optim.SGD(model.parameters(), 0.01, momentum=0.9)
+            with Outer(model, "every=5 log=error", optimizer=optimizer) as outer:
+                model.weight.data.fill_(1)
+                outer.reset()
+                for step in range(40):
+                    factor = 1e8 if (rank, step) == (1, 13) else 1
+                    model.weight.grad = factor * (model.weight.data - 1 + torch.randn_like(model.weight))
+                    optimizer.step()
+                    outer.step()
+                outer.flush()
+            return float((model.weight.data - 1).abs().max())
+
+        self.assertLess(max(self.results(Job(3, work))), 1)
 
 
 class Alone(Case):

@@ -137,7 +137,7 @@ class OuterSteps(unittest.TestCase):
     def test_all_that_the_worker_checks_holds_on_all_ranks(self) -> None:
         for ended in run_processes(2, OUTER_WORKER, []):
             self.assertEqual(ended.returncode, 0, ended.stderr)
-            self.assertEqual(list(said(ended).values()), [True] * 3, said(ended))
+            self.assertEqual(list(said(ended).values()), [True] * 4, said(ended))
 
 
 class Reconfigure(unittest.TestCase):

@@ -28,8 +28,8 @@ void choose_outer_steps(Job& job, Random& random) {
       sentence(" mixing=mean every=", job.gap * job.fragments, " fragments=", job.fragments, " late=", job.late);
   if (!job.is_plain_mean) job.keys += " min_compress=0";
   job.keys += job.is_plain_mean
-                  ? random.one_of({"", " outer=slowmo:alpha=1,beta=0"})
-                  : random.one_of({" codec=int8", " codec=int4 outer=nesterov", " codec=int8 outer=adaptive"});
+                  ? random.one_of({" codec=identity outer=none", " codec=identity outer=slowmo:alpha=1,beta=0"})
+                  : random.one_of({" codec=int8 outer=none", " outer=nesterov", " codec=int8"});
 }
 
 Job choose_job(Random& random) {

@@ -16,7 +16,11 @@ OneOrSeveral = Union[torch.optim.Optimizer, Sequence[torch.optim.Optimizer]]
 
 def living(kind: type) -> list[Any]:
     """All objects of this class. A parameter does not know its optimiser or its wrapper. The search is slow."""
-    return [each for each in gc.get_objects() if issubclass(type(each), kind)]
+    classes = [kind]
+    for each in classes:
+        classes += type.__subclasses__(each)
+    # A list of all objects would hold the tuples that other threads are still building, which makes those threads fail.
+    return [each for each in gc.get_referrers(*classes) if issubclass(type(each), kind)]
 
 
 def parameters_of(optimiser: torch.optim.Optimizer) -> list[torch.Tensor]:

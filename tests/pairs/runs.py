@@ -132,6 +132,8 @@ def waits_for_nobody(job):
 def usual_values(job):
     """What a job has for keys that it does not name: quick to set up, and safe on a busy machine."""
     usual = {"transport": "tcp" if shrinks(job) else "inproc", "log": "info"}  # Harmless idle keys are named there.
+    if job["call"] == "Outer":
+        usual.update(every="1", codec="identity")  # A short run would see no exchange under the defaults.
     if shrinks(job):
         usual["patience"] = "60"
     if (job["transport"] or usual["transport"]) != "inproc":

@@ -1,9 +1,7 @@
 """Outer steps beside what programs do: layers that take turns, master weights, teachers, limits, checkpoints, and ranks
 of unequal speed. test_scripts.py compares whole trainings with an oracle."""
 
-import contextlib
 import copy
-import io
 import os
 import re
 import signal

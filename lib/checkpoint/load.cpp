@@ -242,7 +242,7 @@ void StateLoader::expect_fitting_gossip() {
 /// Where hosts mix, the saved share may be another than this rank's.
 GossipState StateLoader::gossip_for_arrays(bool has_neighbours) const {
   Gossip& gossip = *mixed_.gossip();
-  const GossipState state = gossip.state();
+  GossipState state = gossip.state();
   for (const Memory& each : state.memory) {
     const Array* const array = each.kind == Kind::elements && has_neighbours ? saved_.find(each.name) : nullptr;
     if (array == nullptr) continue;

@@ -5,6 +5,7 @@
 #include <bit>
 #include <cmath>
 #include <set>
+#include <span>
 
 #include "tests/compat/released_states.hpp"
 #include "tests/support/paths.hpp"

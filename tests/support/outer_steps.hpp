@@ -88,7 +88,8 @@ inline Floats on_ranks(int ranks, const std::string& config, const std::function
     return config.find(word.substr(0, word.find('=') + 1)) == std::string::npos ? " " + word : "";
   };
   const std::string all = "mixing=mean min_compress=0 " + config + unless_named("log=error") +
-                          unless_named("transport=inproc") + unless_named("outer=iso:rate=1.5,momentum=0.5");
+                          unless_named("transport=inproc") + unless_named("codec=identity") +
+                          unless_named("outer=iso:rate=1.5,momentum=0.5");
   ThreadGroup group(ranks);
   std::vector<Floats> results(static_cast<std::size_t>(ranks));
   run_ranks(ranks, [&](int rank) {

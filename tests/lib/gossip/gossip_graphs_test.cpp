@@ -86,15 +86,16 @@ double apart_with_momentum(const std::string& config, double curvature) {
 // diverges from a curvature of (1 + |λ|) / |λ| on: here 4, as λ = −1/3. Without mixing that limit is
 // 2 (1 + β) / (1 − β) = 38. Lazy weights have λ = 1/3.
 TEST_CASE("with momentum, a negative eigenvalue of the mixing matrix makes ranks diverge; lazy weights have none") {
-  CHECK(apart_with_momentum("mixing=average", 3) < 0.01);
-  CHECK(apart_with_momentum("mixing=average", 5) > 100);
+  CHECK(apart_with_momentum("mixing=average weights=auto", 3) < 0.01);
+  CHECK(apart_with_momentum("mixing=average weights=auto", 5) > 100);
+  CHECK(apart_with_momentum("mixing=average", 5) < 0.01);  // the default
   CHECK(apart_with_momentum("mixing=average weights=lazy", 5) < 0.01);
   CHECK(apart_with_momentum("mixing=average weights=lazy", 30) < 0.01);
   CHECK(apart_with_momentum("mixing=choco:gamma=0.75", 30) < 0.01);  // λ = 0
   CHECK(apart_with_momentum("mixing=choco:gamma=1", 5) > 100);
 }
 
-TEST_CASE("a state saved under another graph, optimiser or method is refused; goss_comm_describe tells the step size") {
+TEST_CASE("gossip goes on from a state of another graph, optimiser or method; goss_comm_describe tells the step size") {
   std::vector<std::vector<std::byte>> saved(4);
   ThreadGroup group(4);
   run_ranks(4, [&](int rank) {
@@ -114,7 +115,13 @@ TEST_CASE("a state saved under another graph, optimiser or method is refused; go
           make_comm(group, rank, method ? "transport=inproc min_compress=0 " + other : mixing + other);
       const TensorHandle tensor = make_tensor(comm.get(), "w", {kRows, kColumns}, "int8");
       const std::vector<std::byte>& mine = saved[static_cast<std::size_t>(rank)];
-      fails(goss_tensor_load(tensor.get(), mine.data(), mine.size()), GOSS_ERR_MISMATCH, {"'w'", "gossip"}, other);
+      load(tensor.get(), mine);
+      std::vector<float> model = start_of(rank);
+      for (int round = 0; round < 60; ++round) ok(goss_mix(tensor.get(), model.data()), other);
+      // Estimates of other neighbours would move the mean.
+      const std::vector<double> mean = mean_of(starts(4));
+      const double left = distance({model}, mean) / distance({start_of(rank)}, mean);
+      expect(left < 0.01, other, ": ", left, " of the distance from the mean is left");
       group.barrier();
     }
   });

@@ -97,7 +97,8 @@ TEST_CASE("moniqua's error is at most delta·B if neighbours differ by less than
     const double error = circle * std::ldexp(1.0, -bits - 1);
     ThreadGroup group(2);
     run_ranks(2, [&](int rank) {
-      const CommHandle comm = make_comm(group, rank, sentence("transport=inproc mixing=moniqua:theta=2,bits=", bits));
+      const CommHandle comm = make_comm(
+          group, rank, sentence("transport=inproc topology=ring weights=auto mixing=moniqua:theta=2,bits=", bits));
       const TensorHandle tensor = make_tensor(comm.get(), "w", {1000}, "identity");
       const std::vector<float> base = normal_values(kSeed, -1, 3, 1000);
       std::vector<float> model(1000);
@@ -187,7 +188,8 @@ TEST_CASE("NaN is GOSS_ERR_NUMERIC on its rank and the neighbours, whose models 
     ThreadGroup group(kRanks);
     Models models(kRanks);
     run_ranks(kRanks, [&](int rank) {
-      const CommHandle comm = make_comm(group, rank, "transport=inproc min_compress=0 mixing=" + setting.mixing);
+      const CommHandle comm =
+          make_comm(group, rank, "transport=inproc topology=ring min_compress=0 mixing=" + setting.mixing);
       const TensorHandle tensor = make_tensor(comm.get(), "w", {kRows, kColumns}, setting.codec);
       std::vector<float> model = start_of(rank);
       for (int round = 0; round < 40; ++round) {

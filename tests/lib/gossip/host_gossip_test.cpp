@@ -78,7 +78,7 @@ TEST_CASE("goss_mix and goss_comm_neighbours follow the hosts' graph, with the m
       run_ranks(fleet.ranks, [&](int rank) {
         const goss_bootstrap bootstrap = group.bootstrap(rank);
         goss_comm* made = nullptr;
-        const std::string config = "transport=inproc seed=3 topology=" + spec + " " + fleet.node();
+        const std::string config = "transport=inproc seed=3 weights=auto topology=" + spec + " " + fleet.node();
         if (goss_comm_create(&bootstrap, config.c_str(), &made) != GOSS_OK) return;  // no graph for so many ranks
         const CommHandle comm(made);
         expect(describe(comm.get()).find("gossip: the") != std::string::npos, "gossip is not between hosts");
@@ -113,7 +113,7 @@ TEST_CASE("the spectral gap of two hosts of different sizes is that of their 2 x
   const double expected = 1 - std::abs(1 - 1.5 * weight);
   ThreadGroup group(kRanks);
   run_ranks(kRanks, [&](int rank) {
-    const CommHandle comm = make_comm(group, rank, "transport=inproc topology=ring node=4");
+    const CommHandle comm = make_comm(group, rank, "transport=inproc topology=ring weights=auto node=4");
     double gap = 0;
     ok(goss_comm_spectral_gap(comm.get(), &gap), "gap");
     expect(std::abs(gap - expected) < 1e-12, "gap ", gap, " instead of ", expected);
@@ -145,7 +145,7 @@ TEST_CASE("NaN on one rank is an error on its host and the neighbouring ones, wh
     INFO(ranks, " ranks");
     ThreadGroup group(ranks);
     run_ranks(ranks, [&](int rank) {
-      const CommHandle comm = make_comm(group, rank, "transport=inproc node=2");
+      const CommHandle comm = make_comm(group, rank, "transport=inproc topology=ring node=2");
       const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "identity");
       std::vector<float> model = start_of(rank);
       if (rank == 1) model[7] = NAN;

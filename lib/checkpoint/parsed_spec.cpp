@@ -2,6 +2,7 @@
 
 #include "base/error.hpp"
 #include "base/number.hpp"
+#include "compress/codec.hpp"
 #include "lib/gossip/outer_optimiser.hpp"
 #include "lib/gossip/registry.hpp"
 

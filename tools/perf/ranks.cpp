@@ -14,6 +14,7 @@
 #include <thread>
 #include <vector>
 
+#include "base/blob.hpp"
 #include "base/error.hpp"
 #include "base/number.hpp"
 #include "net/open_files.hpp"

@@ -205,13 +205,8 @@ void Registrar::join_bucket(const PlanSpec& spec, const std::optional<ArrayPlace
     bucket = std::make_shared<Bucket>(team_, name, codec);
     add_name(bucket->name());
   }
-  const bool was_rounding = !bucket->cause_of_rounding().empty();
   role.member = bucket->add(spec);
   if (role.member != nullptr) role.bucket = bucket;
-  if (const std::string cause = bucket->cause_of_rounding(); !cause.empty() && !was_rounding && team_.rank == 0) {
-    team_.log.warn("goss_mix rounds the float64 tensors to float32, since under granularity=model they travel with '",
-                   cause, "', which is not float64: give that tensor another codec, or leave granularity= out");
-  }
 }
 
 // ---- All-reduces without a tensor -----------------------------------------------------------------------------------

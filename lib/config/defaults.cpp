@@ -76,10 +76,6 @@ class DefaultsChoice {
 
   void add_gossip() {
     result_.mixes = speaks_of_rounds() || named_.contains("mixing");
-    // What these methods have saved holds only for the graph and the weights that they had.
-    const bool remembers =
-        is_one_of(name("mixing"), {"choco", "choco-push-sum", "deepsqueeze", "dcd", "ecd", "powergossip"});
-    if (remembers && name("purpose") != "gossip") return;
     // No method compresses late rounds. The codec may then be meant for other tensors.
     const bool compresses =
         !is_one_of(name("codec"), {"", "identity"}) && (!exceeds("late", 0) || name("purpose") == "gossip");

@@ -56,10 +56,8 @@ constexpr IdleKey kAsks = IdleKey::asks_for_something;
 // The first rule that a key breaks is named. Keys without a rule have an effect on every communicator, or one that
 // depends on hosts and data.
 constexpr std::array kKeyRules = {
-    KeyRule{
-        kAsks, {"meet"}, [](const KeyFacts& facts) { return facts.config.shrinks; }, "on_failure=shrink is not set"},
     KeyRule{kHarmless,
-            {"patience", "quorum"},
+            {"meet", "patience", "quorum"},
             [](const KeyFacts& facts) { return facts.config.shrinks; },
             "on_failure=shrink is not set"},
     KeyRule{kHarmless,
@@ -76,11 +74,6 @@ constexpr std::array kKeyRules = {
             {"interface", "shortcuts", "secret_file", "encrypt"},
             [](const KeyFacts& facts) { return facts.has_network(); },
             "the ranks are threads, which use no network",
-            KeyVariables::are_excused},
-    KeyRule{kAsks,
-            {"interface"},
-            [](const KeyFacts& facts) { return Spec::parse(facts.config.transport).name != "mpi"; },
-            "under transport=mpi the program's MPI chooses the network",
             KeyVariables::are_excused},
     KeyRule{kHarmless,
             {"caches"},
@@ -177,18 +170,6 @@ constexpr std::array kKeyRules = {
             KeyVariables::are_excused},
 };
 
-/// Names the calls of this use, and the cure, if max_norm_ratio= does not guard them. Otherwise returns nothing.
-std::string_view unguarded_calls(Use use, const KeyFacts& facts) {
-  if (use == Use::plain_sum) {
-    return "all-reduces without a tensor, such as goss_comm_allreduce. It guards the all-reduces of registered "
-           "tensors, and goss_allreduce_arrays";
-  }
-  if (use == Use::push) return "goss_push and goss_pull. It guards goss_mix under mixing=mean";
-  if (use == Use::mix && !facts.mixing_is<MeanOfAll>())
-    return "gossip between neighbours. It guards goss_mix under mixing=mean";
-  return {};
-}
-
 /// Names the calls of this use if they refuse NaN and Inf under nonfinite=pass, too. Otherwise returns nothing.
 std::string_view finite_calls(Use use, const KeyFacts& facts) {
   const bool rounds_values =
@@ -224,8 +205,10 @@ void IdleKeys::note_codec(std::string_view asked, std::string_view in_use, std::
 void IdleKeys::note_first(Use use) {
   if ((uses_.fetch_or(bit(use)) & bit(use)) != 0) return;
   const KeyFacts facts{config_, by_environment_, bit(use)};
-  if (const std::string_view calls = config_.max_norm_ratio ? unguarded_calls(use, facts) : ""; !calls.empty())
-    log_.warn("max_norm_ratio=", *config_.max_norm_ratio, " does not guard ", calls);
+  if (use == Use::plain_sum && config_.max_norm_ratio) {
+    log_.warn("max_norm_ratio=", *config_.max_norm_ratio, " does not guard all-reduces without a tensor, such as ",
+              "goss_comm_allreduce. It guards those of registered tensors, and goss_allreduce_arrays");
+  }
   const bool passes = !config_.nonfinite_is_error && !config_.spreads_nonfinite;
   if (const std::string_view calls = passes ? finite_calls(use, facts) : ""; !calls.empty())
     log_.info("nonfinite=pass has no effect on ", calls, ": NaN and Inf are an error there");

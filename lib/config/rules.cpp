@@ -63,6 +63,11 @@ std::string obstacle_to_resizing(const Config& config) {
   return "";
 }
 
+/// A GOSSAMER_ variable reaches all communicators in its shell, and may be meant for another one.
+bool is_in_text(const Config& config, const std::string& key) {
+  return config.names(key) && !config.changed.at(key).is_from_environment;
+}
+
 bool is_in_bucket(const Combination& given) {
   return given.tensor.is_in_bucket;
 }
@@ -79,6 +84,11 @@ bool compresses_alone(const Combination& given) {
 constexpr std::string_view kOnlyHalves =
     "'{tensor}' is sharded, and takes only goss_reduce_scatter and goss_allgather: for other calls register "
     "a tensor by goss_tensor_create";
+
+constexpr std::string_view kNoNorms =
+    "max_norm_ratio= cannot guard '{tensor}' in gossip between neighbours, where no rank sees all values: leave it "
+    "out, "
+    "or take goss_mix under mixing=mean";
 
 constexpr std::array kRules = {
     Rule{Refused::communicator, "fragments=", "mixing= other than mean",
@@ -142,6 +152,14 @@ constexpr std::array kRules = {
          "mixing={method} exchanges in every goss_push, and takes no outer steps: leave every=, every_from=, period= "
          "and "
          "outer= out"},
+    Rule{Refused::communicator, "meet=", "on_failure= other than shrink",
+         [](const Combination& given) { return is_in_text(given.config, "meet") && !given.config.shrinks; },
+         "meet= is where the members of a group find each other: add on_failure=shrink, or leave meet= out"},
+    Rule{Refused::communicator, "interface=", "transport=mpi",
+         [](const Combination& given) {
+           return is_in_text(given.config, "interface") && Spec::parse(given.config.transport).name == "mpi";
+         },
+         "under transport=mpi the program's MPI chooses the network: take transport=tcp, or leave interface= out"},
     Rule{Refused::alloc, "on_failure=shrink", "shared arrays",
          [](const Combination& given) { return given.config.shrinks; },
          "goss_alloc does not go with on_failure=shrink: a rank that is left out could write there"},
@@ -202,6 +220,11 @@ constexpr std::array kRules = {
          },
          "'{tensor}' has codec {codec}, and mixing={mixing} makes no all-reduces, which dense_calls={dense_calls} "
          "counts: leave it out"},
+    Rule{Refused::mix, "max_norm_ratio=", "a mixing= between neighbours",
+         [](const Combination& given) { return given.config.max_norm_ratio && !method_is<MeanOfAll>(given); },
+         kNoNorms},
+    Rule{Refused::push, "max_norm_ratio=", "gossip without rounds",
+         [](const Combination& given) { return given.config.max_norm_ratio.has_value(); }, kNoNorms},
     Rule{Refused::push, "granularity=", "gossip without rounds", is_in_bucket,
          "'{tensor}' is {bucket}; goss_push and goss_pull take uncompressed tensors that travel alone: leave "
          "granularity= out"},

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <vector>
 
 #include "base/philox.hpp"
@@ -85,8 +86,8 @@ bool dies_away(const OuterRule& rule, Pull pull, const Topology& graph) {
   return largest[3] < std::max(largest[2], kRounding);
 }
 
-}  // namespace
-
+/// Whether differences between the ranks die away under the rule, if no codec loses anything. A step size that the
+/// method measures counts as 1.
 bool is_stable(const OuterRule& rule, std::string_view mixing, const Topology& graph) {
   const auto* const rounds = std::get_if<NeighbourRounds>(&find_gossip_method(mixing).kind);
   const Pull pull{step_size_of(mixing).value_or(1), rounds != nullptr && rounds->pulls_by_replicas};
@@ -97,20 +98,42 @@ bool is_stable(const OuterRule& rule, std::string_view mixing, const Topology& g
   return rule.alpha * curvature * (rule.nesterov ? 1 + 2 * rule.beta : 1) < 2 * (1 + rule.beta) - 1e-9;
 }
 
-OuterRule stable_under(OuterRule rule, const std::string& codec, const Shape& tensor) {
-  if (rule.is_adaptive || codec == "identity" || tensor.count() == 0) return rule;
-  if (find_codec(Spec::parse(codec).name).needs_matrix || !make_codec(codec, tensor).error_feedback) return rule;
-  const double most = 1 / std::max(1 - contraction_of(codec, tensor, kTypicalStep), 1e-9);
-  if (rule.is_isotropic && most > 2) return rule;
+/// The rule, lowered so that it amplifies a lasting move by at most `most`.
+OuterRule amplifying_at_most(double most, OuterRule rule) noexcept {
   rule.alpha = std::min(rule.alpha, most);
   rule.beta = std::min(rule.beta, 1 - rule.alpha / most);
   return rule;
 }
 
-bool delays_pull(std::string_view mixing, std::string_view codec, const Shape& tensor) {
+double most_amplification(std::string_view codec, const Shape& tensor) {
+  return 1 / std::max(1 - contraction_of(codec, tensor, kTypicalStep), 1e-9);
+}
+
+}  // namespace
+
+OuterRule stable_on(OuterRule rule, std::string_view mixing, const Topology& graph) {
+  if (is_stable(rule, mixing, graph)) return rule;
+  double most = std::min(rule.alpha / (1 - rule.beta), 100.0);
+  do {
+    most = std::sqrt(most);
+  } while (most > 1.05 && !is_stable(amplifying_at_most(most, rule), mixing, graph));
+  return amplifying_at_most(most > 1.05 ? std::sqrt(most) : 1, rule);  // At the bound the ranks would meet slowly.
+}
+
+OuterRule stable_between(const OuterRule& rule, std::string_view mixing, std::string_view codec, const Shape& tensor) {
   const auto* const rounds = std::get_if<NeighbourRounds>(&find_gossip_method(mixing).kind);
-  if (rounds == nullptr) return false;
-  return rounds->delays_pull || (rounds->compresses && loses_more_than(0.05, codec, tensor, kTypicalStep));
+  if (rounds == nullptr) return rule;
+  const bool delays_pull =
+      rounds->delays_pull || (rounds->compresses && loses_more_than(0.05, codec, tensor, kTypicalStep));
+  return delays_pull ? amplifying_at_most(rounds->delays_pull ? 1 : std::sqrt(most_amplification(codec, tensor)), rule)
+                     : rule;
+}
+
+OuterRule stable_under(const OuterRule& rule, const std::string& codec, const Shape& tensor) {
+  if (rule.is_adaptive || codec == "identity" || tensor.count() == 0) return rule;
+  if (find_codec(Spec::parse(codec).name).needs_matrix || !make_codec(codec, tensor).error_feedback) return rule;
+  const double most = most_amplification(codec, tensor);
+  return rule.is_isotropic && most > 2 ? rule : amplifying_at_most(most, rule);
 }
 
 }  // namespace gossamer

@@ -13,6 +13,7 @@
 #include "lib/config/config.hpp"
 #include "lib/engine/engine.hpp"
 #include "lib/engine/trace.hpp"
+#include "lib/gossip/outer_optimiser.hpp"
 #include "lib/host/host_mixing.hpp"
 #include "lib/host/host_ranks.hpp"
 #include "lib/team/gpu_group.hpp"
@@ -103,6 +104,7 @@ class Team {
   std::vector<RankDimension> dimensions;
   std::vector<int> owners;  ///< All ranks, in the order of their records in a gather.
   Shortcuts shortcuts;
+  std::optional<OuterRule> neighbours_rule;   ///< The rule of outer= between neighbours, as the graph bears it.
   bool has_rdma = false;                      ///< This rank reaches some rank by RDMA.
   bool lacks_rdma = false;                    ///< Some ranks do without RDMA, and rank 0 has warned of that.
   mutable std::vector<std::string> warnings;  ///< Rank 0 of this team or of an earlier one has given these.

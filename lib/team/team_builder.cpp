@@ -510,13 +510,9 @@ void TeamBuilder::mix_by_hosts(const Links& links) {
 }
 
 void TeamBuilder::mind_outer_momentum() {
-  if (!config_.between_neighbours || config_.outer == "none") return;
-  const Topology& graph = team_.mixing_graph();
   const std::optional<OuterRule> rule = outer_rule(config_.outer, team_.size);
-  if (team_.rank != 0 || !rule || is_stable(*rule, config_.mixing, graph)) return;
-  team_.warn_once(sentence("outer=", config_.outer, " may not converge under mixing=", config_.mixing, " on topology ",
-                           graph.spec(), ": with its momentum the ranks overshoot each other by more in every round. ",
-                           "Take outer=none, or less momentum"));
+  if (rule && config_.between_neighbours)
+    team_.neighbours_rule = stable_on(*rule, config_.mixing, team_.mixing_graph());
 }
 
 }  // namespace

@@ -2,19 +2,11 @@
 
 #include <algorithm>
 
-#include "lib/gossip/registry.hpp"
 #include "lib/plan/convert.hpp"
 #include "lib/plan/tensor_memory.hpp"
 #include "lib/tensor/tensor.hpp"
 
 namespace gossamer {
-namespace {
-
-bool is_of_doubles(const Bucket::Member& member) noexcept {
-  return member.shape.dtype == DType::float64;
-}
-
-}  // namespace
 
 Bucket::Bucket(const Team& team, std::string name, std::string codec)
     : team_(team), name_(std::move(name)), codec_(std::move(codec)) {}
@@ -24,17 +16,6 @@ Bucket::~Bucket() = default;
 Bucket::Member* Bucket::add(const PlanSpec& spec) {
   const std::lock_guard lock(mutex_);
   return vector_ ? nullptr : &members_.emplace_back(*team_.engine, spec);
-}
-
-bool Bucket::takes_outer_steps() const {
-  return std::holds_alternative<MeanOfAll>(find_gossip_method(team_.gossip.mixing).kind);
-}
-
-std::string Bucket::cause_of_rounding() {
-  const std::lock_guard lock(mutex_);
-  const auto narrow = std::ranges::find_if_not(members_, is_of_doubles);
-  const bool rounds = takes_outer_steps() && narrow != members_.end() && std::ranges::any_of(members_, is_of_doubles);
-  return rounds ? narrow->name : "";
 }
 
 void Bucket::remove(const Member& member) {
@@ -65,7 +46,8 @@ void Bucket::seal() {
     count += member.shape.count();
     identity = fnv1a(member.name.data(), member.name.size() + 1, identity);
   }
-  const bool keeps_doubles = takes_outer_steps() && std::ranges::all_of(members_, is_of_doubles);
+  const auto is_of_doubles = [](const Member& member) { return member.shape.dtype == DType::float64; };
+  const bool keeps_doubles = !team_.gossip.between_neighbours && std::ranges::any_of(members_, is_of_doubles);
   const Shape shape{keeps_doubles ? DType::float64 : DType::float32, {count}};
   allocating_for(name(), shape, [&] { values_.resize(shape.bytes()); });
   const auto members_hash = static_cast<std::uint32_t>(identity ^ identity >> 32);

@@ -45,8 +45,6 @@ class Bucket {
   Member* add(const PlanSpec& spec);
   /// Does nothing once the bucket is sealed.
   void remove(const Member& member);
-  /// The name of a tensor that makes outer steps round the float64 tensors; empty if there is none.
-  [[nodiscard]] std::string cause_of_rounding();
   /// Seals the bucket: tensors that are registered later travel alone.
   Tensor& vector();
   [[nodiscard]] bool is_sealed();
@@ -64,7 +62,6 @@ class Bucket {
  private:
   Task run();
   void seal();
-  [[nodiscard]] bool takes_outer_steps() const;
   void share_costs(Call& call, const Member& member) const;
 
   const Team& team_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/number.hpp"
 #include "lib/gossip/registry.hpp"
 #include "lib/gossip/stability.hpp"
 #include "lib/outer/fragments.hpp"
@@ -64,13 +65,14 @@ std::unique_ptr<ModelExchange> make_exchange(Plan& plan, std::uint32_t fingerpri
 Gossip::Gossip(Plan& plan, GossipRounds& rounds, std::string_view outer)
     : plan_(plan), rounds_(rounds), exchange_(make_exchange(plan, fingerprint(), outer)) {
   const Team& team = plan.team();
-  const std::optional<OuterRule> rule = outer_rule(outer, team.size);
-  if (!rule || journal() != nullptr) return;
-  common_.emplace(plan.shape(), rule);
-  if (team.rank == 0 && team.size > 1 && delays_pull(team.gossip.mixing, plan.codec_spec(), plan.shape())) {
-    team.warn_once(sentence("outer=", outer, " may not converge under mixing=", team.gossip.mixing, " with codec ",
-                            plan.codec_spec(), ": the method delays the pull towards the neighbours, and momentum ",
-                            "then overshoots. Take outer=none, or mixing=choco with int8"));
+  const std::optional<OuterRule> asked = outer_rule(outer, team.size);
+  if (!asked || journal() != nullptr) return;
+  const OuterRule rule =
+      stable_between(team.neighbours_rule.value_or(*asked), team.gossip.mixing, plan.codec_spec(), plan.shape());
+  common_.emplace(plan.shape(), team.size > 1 ? rule : asked);
+  if (team.rank == 0 && team.size > 1 && (rule.alpha != asked->alpha || rule.beta != asked->beta)) {
+    team.log.info("the outer steps of '", plan.name(), "' have the rate ", general(rule.alpha, 3), " and the momentum ",
+                  general(rule.beta, 3), ", since more would drive the ranks apart");
   }
 }
 

@@ -154,7 +154,7 @@ TEST_CASE("a rank dies while messages queue behind slow links: none lands in mem
 void check_crossings(const std::string& node, double tensors, std::size_t neighbours) {
   INFO(node);
   // Ranks 0 and 2 are on one host, 1 and 3 on the other: a ring in the order of ranks would cross four times.
-  const Trial trial{node, 4, Style::blocking, 1, 1'000'000};
+  const Trial trial{"topology=ring " + node, 4, Style::blocking, 1, 1'000'000};
   const int n = trial.ranks;
   Fleet fleet(test::built_path("failure_worker"), n, plan_of(trial));
   fleet.board().plan.gather = n;

@@ -53,13 +53,10 @@ void flatten_block(DType type, std::byte* shard, const Matrices::Matrix& block, 
   stage_out(type, floats, values);
 }
 
-/// Error feedback delivers the other ranks' changes as a few long directions, which flattening shortens. The owner's
-/// own change is not compressed, and so prevails.
-void warn_of_low_rank(const Plan& plan) {
-  if (!find_codec(Spec::parse(plan.codec_spec()).name).needs_matrix) return;
-  plan.team().warn_once(sentence("outer=", plan.team().gossip.outer, " may not converge with codec ", plan.codec_spec(),
-                                 ": if the ranks have unlike data, each matrix learns mostly the data of one rank. ",
-                                 "Use codec=int4, or outer=nesterov"));
+/// Error feedback of a low-rank codec delivers the other ranks' changes as a few long directions. Flattening would
+/// shorten them, so that the owner's own change, which is not compressed, would prevail.
+bool bears_flattening(const CodecChoice& codec) {
+  return is_uncompressed(*codec.codec) || !find_codec(Spec::parse(codec.spec).name).needs_matrix;
 }
 
 }  // namespace
@@ -76,11 +73,11 @@ IsotropicMean::IsotropicMean(Plan& plan)
       staged_(shards_.dtype() == plan.shape().dtype ? 0 : plan.shape().count()),
       values_(proxies_.owners().size()) {
   if (sums_by_hosts(plan, codec_)) proxy_level_.emplace(plan.call(), plan.board(), shards_, proxies_);
+  if (!proxies_.own.empty() && !bears_flattening(codec_)) blocks_.clear();
   const bool is_lossy = !is_uncompressed(*codec_.codec);
   codec_.codec.reset();  // The streams have codecs of their own.
   codec_.error_feedback &= is_lossy;
   if (!is_lossy) return;
-  if (!proxies_.own.empty()) warn_of_low_rank(plan);
   means_ = memory_.emplace(plan.codec_spec(), shards_.shapes_of(proxies_.owners()), proxies_.own.size()).make_streams();
 }
 

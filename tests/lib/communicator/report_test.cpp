@@ -429,7 +429,7 @@ TEST_CASE("max_norm_ratio refuses a reduce-scatter for a single value, and leave
   }
 }
 
-TEST_CASE("max_norm_ratio refuses or heals each kind of call, or else says once that it does not") {
+TEST_CASE("max_norm_ratio refuses or heals each kind of call, or else says that it cannot") {
   using enum Job::Call;
   const std::vector<std::pair<Job::Call, std::string>> unguarded = {{without_tensor, ""},
                                                                     {push, ""},
@@ -458,9 +458,11 @@ TEST_CASE("max_norm_ratio refuses or heals each kind of call, or else says once 
                                      .call = each.first});
         INFO(ranks_per_host, " ranks on a host, ", each.second, ": ", outcome.warnings, outcome.error);
         const bool has_deltas = each.first == mix && each.second != "mixing=mean";
-        CHECK(has(outcome.error, "max_norm_ratio") == (is_guarded && !has_deltas));
+        const bool is_plain = each.first == without_tensor;
+        CHECK(has(outcome.error, "max_norm_ratio is") == (is_guarded && !has_deltas));
+        CHECK(has(outcome.error, "max_norm_ratio= cannot guard") == (!is_guarded && !is_plain));
         CHECK(has(outcome.warnings, "are dropped") == (is_guarded && has_deltas));
-        CHECK(has(outcome.warnings, "max_norm_ratio=1000 does not guard") == !is_guarded);
+        CHECK(has(outcome.warnings, "max_norm_ratio=1000 does not guard") == is_plain);
         CHECK(outcome.warnings.find("does not guard") == outcome.warnings.rfind("does not guard"));
       }
     }

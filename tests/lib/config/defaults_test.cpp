@@ -60,8 +60,9 @@ TEST_CASE("each purpose has its defaults, and a text changes only the keys that 
            {"every=30 mixing=average", gossip + "topology=one-peer-exponential weights=auto"},
            {"purpose=gossip every=30", gossip + "topology=one-peer-exponential"},
            {"purpose=outer topology=exponential", gossip + "every=1 weights=lazy"},
-           {"purpose=outer mixing=choco", "outer=none codec=identity every=1 topology= weights=auto"},
-           {"purpose=gossip mixing=choco", "topology=hypercube:chords=on weights=lazy"},
+           {"purpose=outer mixing=choco",
+            "outer=none codec=identity every=1 topology=hypercube:chords=on weights=lazy"},
+           {"mixing=choco", "topology=hypercube:chords=on weights=lazy"},
            {"topology=ring codec=int8", "mixing=choco weights=lazy"},
            {"topology=ring weights=auto", gossip + "weights=auto"},
            {"on_failure=continue", gossip + "topology=hypercube:chords=on weights=lazy"}}) {

@@ -60,6 +60,22 @@ TEST_CASE("outer=iso follows its formulas on 1 to 8 ranks, by messages and in sh
   }
 }
 
+TEST_CASE("under a low-rank codec the mean is not flattened, so that no rank's own change prevails") {
+  constexpr std::size_t kSide = 16;
+  // Each rank moves one element of the diagonal, which the codec carries whole.
+  const Floats model = on_ranks(4, "node=off min_compress=0", [&](goss_comm* comm, int rank) {
+    const TensorHandle tensor = make_tensor(comm, "w", {kSide, kSide}, "powersgd:rank=4");
+    Floats values(kSide * kSide);
+    ok(goss_mix_flush(tensor.get()), "goss_mix_flush");
+    ok(goss_mix(tensor.get(), values.data()), "the first exchange");
+    values[static_cast<std::size_t>(rank) * (kSide + 1)] = static_cast<float>(1 << rank);
+    ok(goss_mix(tensor.get(), values.data()), "goss_mix");
+    return values;
+  });
+  for (std::size_t rank = 0; rank < 4; ++rank)  // The rate is 1.5, and the momentum 0.5.
+    CHECK(model[rank * (kSide + 1)] == doctest::Approx(1.5 * 1.5 * (1 << rank) / 4).epsilon(1e-3));
+}
+
 TEST_CASE("the ranks of a single host send compressed changes, as in all-reduces") {
   constexpr std::size_t kCount = 65536;
   on_ranks(4, "transport=auto codec=int4", [&](goss_comm* comm, int rank) {

@@ -183,6 +183,23 @@ TEST_CASE("float64 tensors keep their precision in the vector of granularity=mod
   }
 }
 
+TEST_CASE("a float32 tensor does not round the float64 tensors of its model") {
+  ThreadGroup group(2);
+  CHECK_NOTHROW(run_ranks(2, [&](int rank) {
+    const CommHandle comm =
+        make_comm(group, rank, "transport=inproc min_compress=0 node=off granularity=model mixing=mean");
+    const TensorHandle wide = make_tensor(comm.get(), "wide", {5}, "int8", GOSS_FLOAT64);
+    const TensorHandle narrow = make_tensor(comm.get(), "narrow", {7}, "int8");
+    std::vector<double> doubles(5, 1 + rank * 0x1p-40);
+    std::vector<float> floats(7, static_cast<float>(rank));
+    std::array<goss_request*, 2> requests{};
+    ok(goss_imix(wide.get(), doubles.data(), requests.data()), "goss_imix");
+    ok(goss_imix(narrow.get(), floats.data(), &requests[1]), "goss_imix");
+    ok(goss_wait_all(2, requests.data()), "goss_wait_all");
+    expect(doubles == std::vector(5, 1 + 0x1p-41) && floats == std::vector(7, 0.5F), "the first mean is not exact");
+  }));
+}
+
 // Version e4db1e4 saved these states on one rank: after a flush of the model {1, 2}, and one goss_mix of {3, 6}.
 TEST_CASE("released states of float64 tensors, which hold the outer optimiser's memory as floats, go on") {
   struct Released {

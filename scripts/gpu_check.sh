@@ -50,8 +50,7 @@ link() { quietly gpu-check.log "Linking" "${CXX:-g++}" "$@"; }
 
 compile_program() {
   compile program tools/gpu_check/{gpu_check,gpu,bits,bits_digits,bits_largest,bits_products,speed}.cpp tools/perf/device_array.cpp \
-    lib/device/{cuda_driver,device_kernels,device_memory,device_stream,gpu_libraries}.cpp compress/kernels/reference.cpp \
-    base/{bytes,error,sentence}.cpp
+    lib/device/{cuda_driver,device_kernels,device_memory,device_stream,gpu_libraries}.cpp base/{bytes,error,sentence}.cpp
   link program/*.o -ldl -o gpu_check
 }
 

@@ -9,9 +9,4 @@ namespace gossamer::kernels {
 void quantise_int4(std::span<const float> in, const Int8Blocks& out) noexcept;
 void add_int4(Bytes scales, Bytes codes, std::size_t block, float scale, std::span<float> out) noexcept;
 
-namespace reference {
-void quantise_int4(std::span<const float> in, const Int8Blocks& out) noexcept;
-void add_int4(Bytes scales, Bytes codes, std::size_t block, float scale, std::span<float> out) noexcept;
-}  // namespace reference
-
 }  // namespace gossamer::kernels

@@ -11,8 +11,7 @@
 #include "compress/kernels/rounding.hpp"
 
 /// The hot loops, compiled for every instruction set and chosen at run time. No kernel allocates or throws; spans may
-/// have any alignment; two spans of one call overlap only where said. `reference` holds the same functions in plain
-/// scalar C++.
+/// have any alignment; two spans of one call overlap only where said.
 namespace gossamer::kernels {
 
 /// What one thread works on at a time, where several share a kernel's work.
@@ -92,20 +91,4 @@ void add_int8(Bytes scales, Bytes codes, std::size_t block, float scale, std::sp
 /// out[i] is the random word of element e = first + i: stream.words(e / 4)[e % 4].
 void random_words(const RandomStream& stream, std::uint64_t first, std::span<std::uint32_t> out) noexcept;
 
-namespace reference {
-
-void add_and_scale(std::span<float> out, std::span<const float> in, float scale) noexcept;
-float max_abs(std::span<const float> values) noexcept;
-Moments moments(std::span<const float> values, float shift) noexcept;
-void narrow(DType half, std::span<const float> in, MutableBytes out) noexcept;
-void add_widened(DType half, Bytes in, float scale, std::span<float> out) noexcept;
-void quantise_int8(std::span<const float> in, const Int8Blocks& out) noexcept;
-void add_int8(Bytes scales, Bytes codes, std::size_t block, float scale, std::span<float> out) noexcept;
-
-void add_scaled(DType type, MutableBytes out, Bytes in, double scale) noexcept;
-bool rescale(DType type, MutableBytes values, double scale) noexcept;
-bool all_finite(DType type, Bytes values) noexcept;
-double sum_of_squares(std::span<const float> values) noexcept;
-
-}  // namespace reference
 }  // namespace gossamer::kernels

@@ -34,10 +34,4 @@ void encode(std::span<const float> values, const Scaling& scaling, MutableBytes 
 /// out += scale · value. False when a code is above the largest, either sign; out is unspecified then.
 bool add(Bytes codes, const Scaling& scaling, float scale, std::span<float> out) noexcept;
 
-namespace reference {
-
-void encode(std::span<const float> values, const Scaling& scaling, MutableBytes codes) noexcept;
-bool add(Bytes codes, const Scaling& scaling, float scale, std::span<float> out) noexcept;
-
-}  // namespace reference
 }  // namespace gossamer::fp8

@@ -41,12 +41,4 @@ void encode_codes(const RoundingSource& source, std::uint32_t base, MutableBytes
 /// out += scale · value; base ≤ kLargestBase.
 void add_codes(Bytes codes, std::uint32_t base, float scale, std::span<float> out) noexcept;
 
-namespace reference {
-
-void encode_fields(const RoundingSource& source, const Fields& out) noexcept;
-bool add_fields(Bytes fields, Bytes signs, float scale, std::span<float> out) noexcept;
-void encode_codes(const RoundingSource& source, std::uint32_t base, MutableBytes codes) noexcept;
-void add_codes(Bytes codes, std::uint32_t base, float scale, std::span<float> out) noexcept;
-
-}  // namespace reference
 }  // namespace gossamer::natural

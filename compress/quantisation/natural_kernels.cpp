@@ -218,51 +218,5 @@ void add_codes(Bytes codes, std::uint32_t base, float scale, std::span<float> ou
   });
 }
 
-namespace {
-
-std::uint32_t plain_field(const RoundingSource& source, std::size_t i) noexcept {
-  const std::uint64_t element = source.first + i;
-  return field_of(std::bit_cast<std::uint32_t>(source.values[i]), upper_bits(source.own, element),
-                  lower_bits(source.own, element, kLowerBits));
-}
-
-float plain_value(std::uint32_t field, bool negative) noexcept {
-  return std::bit_cast<float>(field << 23 | (negative ? 0x80000000U : 0));
-}
-
-}  // namespace
-
-void reference::encode_fields(const RoundingSource& source, const Fields& out) noexcept {
-  std::fill(out.signs.begin(), out.signs.end(), std::byte{0});
-  for (std::size_t i = 0; i < source.values.size(); ++i) {
-    out.fields[i] = static_cast<std::byte>(plain_field(source, i));
-    if (std::bit_cast<std::uint32_t>(source.values[i]) >> 31 != 0) out.signs[i / 8] |= std::byte{1} << (i % 8);
-  }
-}
-
-bool reference::add_fields(Bytes fields, Bytes signs, float scale, std::span<float> out) noexcept {
-  for (std::size_t i = 0; i < out.size(); ++i) {
-    const auto field = static_cast<std::uint32_t>(fields[i]);
-    if (field > kLargestField) return false;
-    out[i] += scale * plain_value(field, (signs[i / 8] >> (i % 8) & std::byte{1}) != std::byte{0});
-  }
-  return true;
-}
-
-void reference::encode_codes(const RoundingSource& source, std::uint32_t base, MutableBytes codes) noexcept {
-  for (std::size_t i = 0; i < source.values.size(); ++i) {
-    const auto bits = std::bit_cast<std::uint32_t>(source.values[i]);
-    codes[i] = static_cast<std::byte>(code_of(bits, plain_field(source, i), base));
-  }
-}
-
-void reference::add_codes(Bytes codes, std::uint32_t base, float scale, std::span<float> out) noexcept {
-  for (std::size_t i = 0; i < out.size(); ++i) {
-    const auto code = static_cast<std::uint32_t>(codes[i]);
-    const std::uint32_t field = (code & 0x7fU) == 0 ? 0 : (code & 0x7fU) + base;
-    out[i] += scale * plain_value(field, code >= 0x80);
-  }
-}
-
 }  // namespace gossamer::natural
 #endif  // HWY_ONCE

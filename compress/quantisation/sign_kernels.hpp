@@ -31,10 +31,4 @@ struct Levels {
 /// out += scale · level.
 void add(Bytes bits, Levels levels, float scale, std::span<float> out) noexcept;
 
-namespace reference {
-
-SignSums pack(std::span<const float> values, MutableBytes bits) noexcept;
-void add(Bytes bits, Levels levels, float scale, std::span<float> out) noexcept;
-
-}  // namespace reference
 }  // namespace gossamer::signs

@@ -15,6 +15,7 @@
 #include "compress/kernels/kernels.hpp"
 #include "lib/device/device_memory.hpp"
 #include "lib/device/device_stream.hpp"
+#include "tests/compress/kernels/reference.hpp"
 
 namespace gossamer::tools {
 namespace {

@@ -10,6 +10,7 @@
 
 #include "base/sentence.hpp"
 #include "compress/kernels/half.hpp"
+#include "tests/compress/kernels/reference.hpp"
 #include "tests/support/every_target.hpp"
 
 /// Every kernel against its scalar reference, on every instruction set this machine has.

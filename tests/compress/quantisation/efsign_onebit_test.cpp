@@ -1,11 +1,36 @@
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <limits>
 #include <numbers>
 
 #include "compress/quantisation/sign_kernels.hpp"
 #include "tests/compress/codec_probes.hpp"
 #include "tests/support/every_target.hpp"
+
+/// The kernels in plain scalar C++.
+namespace gossamer::signs::reference {
+
+SignSums pack(std::span<const float> values, MutableBytes bits) noexcept {
+  SignSums sums;
+  std::fill(bits.begin(), bits.end(), std::byte{0});
+  for (std::size_t i = 0; i < values.size(); ++i) {
+    const bool below = values[i] < 0.0F;
+    (below ? sums.negative : sums.positive) += static_cast<double>(values[i]);
+    sums.negatives += below ? 1 : 0;
+    if (below) bits[i / 8] |= std::byte{1} << (i % 8);
+  }
+  return sums;
+}
+
+void add(Bytes bits, Levels levels, float scale, std::span<float> out) noexcept {
+  for (std::size_t i = 0; i < out.size(); ++i) {
+    const bool below = (bits[i / 8] >> (i % 8) & std::byte{1}) != std::byte{0};
+    out[i] += scale * (below ? levels.negative : levels.positive);
+  }
+}
+
+}  // namespace gossamer::signs::reference
 
 namespace gossamer::efsign_onebit_test {
 namespace {

@@ -1,9 +1,43 @@
 #include "compress/quantisation/fp8.hpp"
 
+#include <algorithm>
+#include <cmath>
 #include <limits>
 
 #include "tests/compress/codec_probes.hpp"
 #include "tests/support/every_target.hpp"
+
+/// The kernels in plain scalar C++.
+namespace gossamer::fp8::reference {
+
+void encode(std::span<const float> values, const Scaling& scaling, MutableBytes codes) noexcept {
+  const Format& format = scaling.format;
+  for (std::size_t i = 0; i < values.size(); ++i) {
+    const double scaled = std::ldexp(std::abs(static_cast<double>(values[i])), -scaling.exponent);
+    const double value = std::min(scaled, static_cast<double>(scaling.limit()));
+    const int exponent = value > 0.0 ? std::max(std::ilogb(value), 1 - format.bias) : 1 - format.bias;
+    const double steps = std::nearbyint(std::ldexp(value, format.mantissa_bits - exponent));
+    const int code = ((exponent + format.bias - 1) << format.mantissa_bits) + static_cast<int>(steps);
+    codes[i] = static_cast<std::byte>(code | (std::signbit(values[i]) ? 0x80 : 0));
+  }
+}
+
+bool add(Bytes codes, const Scaling& scaling, float scale, std::span<float> out) noexcept {
+  const Format& format = scaling.format;
+  const unsigned ones = (1U << format.mantissa_bits) - 1;
+  for (std::size_t i = 0; i < out.size(); ++i) {
+    const auto magnitude = static_cast<unsigned>(codes[i]) & 0x7fU;
+    if (magnitude > format.largest) return false;
+    const unsigned field = magnitude >> format.mantissa_bits;
+    const unsigned mantissa = (magnitude & ones) + (field != 0 ? ones + 1 : 0);
+    const int exponent = static_cast<int>(std::max(field, 1U)) - format.bias - format.mantissa_bits + scaling.exponent;
+    const auto value = static_cast<float>(std::ldexp(static_cast<double>(mantissa), exponent));
+    out[i] += scale * ((codes[i] & std::byte{0x80}) != std::byte{0} ? -value : value);
+  }
+  return true;
+}
+
+}  // namespace gossamer::fp8::reference
 
 namespace gossamer::fp8_test {
 namespace {

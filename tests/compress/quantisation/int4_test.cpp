@@ -3,6 +3,7 @@
 #include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "compress/kernels/int4_kernels.hpp"
+#include "tests/compress/kernels/reference.hpp"
 #include "tests/support/every_target.hpp"
 #include "tests/support/library_cases.hpp"
 

@@ -10,6 +10,7 @@
 #include "compress/kernels/half.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "tests/compress/codec_cases.hpp"
+#include "tests/compress/kernels/reference.hpp"
 #include "tests/support/library_cases.hpp"
 
 namespace gossamer::test::values_test {

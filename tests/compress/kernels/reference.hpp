@@ -1,3 +1,5 @@
+#pragma once
+
 #include <algorithm>
 #include <bit>
 #include <cmath>
@@ -8,8 +10,8 @@
 #include "compress/kernels/int8_scale.hpp"
 #include "compress/kernels/kernels.hpp"
 
+/// The kernels in plain scalar C++. The tests compare each instruction set with them, and tools/gpu_check the GPU.
 namespace gossamer::kernels::reference {
-namespace {
 
 template <typename T>
 struct Native {
@@ -63,21 +65,19 @@ bool for_type(DType type, MutableBytes out, Bytes in, const Op& op) noexcept {
   return transform<Native<float>>(out, in, op);
 }
 
-}  // namespace
-
-void add_and_scale(std::span<float> out, std::span<const float> in, float scale) noexcept {
+inline void add_and_scale(std::span<float> out, std::span<const float> in, float scale) noexcept {
   for (std::size_t i = 0; i < out.size(); ++i) out[i] = (out[i] + in[i]) * scale;
 }
 
-void add_scaled(DType type, MutableBytes out, Bytes in, double scale) noexcept {
+inline void add_scaled(DType type, MutableBytes out, Bytes in, double scale) noexcept {
   for_type(type, out, in, [scale](auto x, auto y) { return x + static_cast<decltype(x)>(scale) * y; });
 }
 
-bool rescale(DType type, MutableBytes values, double scale) noexcept {
+inline bool rescale(DType type, MutableBytes values, double scale) noexcept {
   return for_type(type, values, values, [scale](auto x, auto) { return x * static_cast<decltype(x)>(scale); });
 }
 
-bool all_finite(DType type, Bytes values) noexcept {
+inline bool all_finite(DType type, Bytes values) noexcept {
   bool finite = true;
   const auto look = [&finite](auto x, auto y) {
     finite = finite && std::isfinite(y);
@@ -91,19 +91,19 @@ bool all_finite(DType type, Bytes values) noexcept {
   return finite;
 }
 
-double sum_of_squares(std::span<const float> values) noexcept {
+inline double sum_of_squares(std::span<const float> values) noexcept {
   double sum = 0.0;
   for (const float value : values) sum += static_cast<double>(value) * static_cast<double>(value);
   return sum;
 }
 
-float max_abs(std::span<const float> values) noexcept {
+inline float max_abs(std::span<const float> values) noexcept {
   std::uint32_t largest = 0;
   for (const float value : values) largest = std::max(largest, std::bit_cast<std::uint32_t>(std::abs(value)));
   return std::bit_cast<float>(largest);
 }
 
-Moments moments(std::span<const float> values, float shift) noexcept {
+inline Moments moments(std::span<const float> values, float shift) noexcept {
   Moments result;
   for (const float value : values) {
     const double centred = static_cast<double>(value) - static_cast<double>(shift);
@@ -114,7 +114,7 @@ Moments moments(std::span<const float> values, float shift) noexcept {
   return result;
 }
 
-void narrow(DType half, std::span<const float> in, MutableBytes out) noexcept {
+inline void narrow(DType half, std::span<const float> in, MutableBytes out) noexcept {
   const float largest = half == DType::float16 ? kFloat16Max : kBFloat16Max;
   for (std::size_t i = 0; i < in.size(); ++i) {
     const float value = std::isfinite(in[i]) ? std::clamp(in[i], -largest, largest) : in[i];
@@ -123,7 +123,7 @@ void narrow(DType half, std::span<const float> in, MutableBytes out) noexcept {
   }
 }
 
-void add_widened(DType half, Bytes in, float scale, std::span<float> out) noexcept {
+inline void add_widened(DType half, Bytes in, float scale, std::span<float> out) noexcept {
   for (std::size_t i = 0; i < out.size(); ++i) {
     std::uint16_t bits = 0;
     std::memcpy(&bits, in.data() + 2 * i, sizeof(bits));
@@ -131,7 +131,7 @@ void add_widened(DType half, Bytes in, float scale, std::span<float> out) noexce
   }
 }
 
-void quantise_int8(std::span<const float> in, const Int8Blocks& out) noexcept {
+inline void quantise_int8(std::span<const float> in, const Int8Blocks& out) noexcept {
   for (std::size_t start = 0, b = 0; start < in.size(); start += out.block, ++b) {
     const std::span<const float> values = in.subspan(start, std::min(out.block, in.size() - start));
     const Int8Scale scale = int8_scale(max_abs(values));
@@ -144,7 +144,7 @@ void quantise_int8(std::span<const float> in, const Int8Blocks& out) noexcept {
   }
 }
 
-void add_int8(Bytes scales, Bytes codes, std::size_t block, float scale, std::span<float> out) noexcept {
+inline void add_int8(Bytes scales, Bytes codes, std::size_t block, float scale, std::span<float> out) noexcept {
   for (std::size_t i = 0; i < out.size(); ++i) {
     float block_scale = 0.0F;
     std::memcpy(&block_scale, scales.data() + i / block * sizeof(float), sizeof(float));
@@ -152,7 +152,7 @@ void add_int8(Bytes scales, Bytes codes, std::size_t block, float scale, std::sp
   }
 }
 
-void quantise_int4(std::span<const float> in, const Int8Blocks& out) noexcept {
+inline void quantise_int4(std::span<const float> in, const Int8Blocks& out) noexcept {
   std::ranges::fill(out.codes, std::byte{0});
   Int8Scale scale;
   for (std::size_t i = 0; i < in.size(); ++i) {
@@ -165,7 +165,7 @@ void quantise_int4(std::span<const float> in, const Int8Blocks& out) noexcept {
   }
 }
 
-void add_int4(Bytes scales, Bytes codes, std::size_t block, float scale, std::span<float> out) noexcept {
+inline void add_int4(Bytes scales, Bytes codes, std::size_t block, float scale, std::span<float> out) noexcept {
   for (std::size_t i = 0; i < out.size(); ++i) {
     float block_scale = 0.0F;
     std::memcpy(&block_scale, scales.data() + i / block * sizeof(float), sizeof(float));

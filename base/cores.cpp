@@ -8,26 +8,18 @@
 #include <fstream>
 #include <limits>
 #include <optional>
-#include <sstream>
 #include <string_view>
 #include <vector>
 
 #include "base/number.hpp"
 #include "base/philox.hpp"
+#include "base/text.hpp"
 
 namespace gossamer {
 namespace {
 
-std::vector<std::string> split(const std::string& text, char separator) {
-  std::vector<std::string> parts;
-  std::istringstream stream(text);
-  for (std::string part; std::getline(stream, part, separator);) parts.push_back(part);
-  return parts;
-}
-
-bool has_cpu(const std::string& controllers) {
-  const std::vector<std::string> each = split(controllers, ',');
-  return std::ranges::find(each, "cpu") != each.end();
+bool has_cpu(std::string_view controllers) {
+  return std::ranges::count(split(controllers, ','), "cpu") > 0;
 }
 
 /// Where the hierarchy that limits processors is mounted, and this process' group in it.
@@ -55,16 +47,16 @@ std::vector<Hierarchy> hierarchies(const std::string& root) {
   std::ifstream mounts(root + "/proc/self/mountinfo");
   for (std::string line; std::getline(mounts, line);) {
     // "30 23 0:26 /job /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw"
-    const std::vector<std::string> words = split(line, ' ');
+    const std::vector<std::string_view> words = split(line, ' ');
     const auto dash = std::ranges::find(words, "-");
-    if (words.size() < 6 || words.end() - dash < 4) continue;
-    const bool first_version = dash[1] == "cgroup" && has_cpu(dash[3]);
+    if (words.size() < 6 || words.end() - dash < 3) continue;
+    const bool first_version = dash[1] == "cgroup" && has_cpu(words.back());
     if (!first_version && dash[1] != "cgroup2") continue;
     std::string group = group_in(root, first_version).value_or("");
-    const std::string& top = words[3];  // a container may see only a part of the hierarchy, under its outer name
+    const std::string_view top = words[3];  // a container may see only a part of the hierarchy, under its outer name
     if (top != "/") group = group.starts_with(top) ? group.substr(top.size()) : "";
     if (group == "/" || group.find("..") != std::string::npos) group.clear();
-    found.push_back({root + words[4], group, first_version});
+    found.push_back({root + std::string(words[4]), group, first_version});
   }
   return found;
 }

@@ -1,6 +1,8 @@
 #pragma once
 
+#include <functional>
 #include <initializer_list>
+#include <span>
 #include <string>
 #include <string_view>
 #include <type_traits>
@@ -56,6 +58,23 @@ std::string joined(std::initializer_list<Part> parts);
 template <typename... Parts>
 std::string sentence(const Parts&... parts) {
   return detail::joined({detail::Part(parts)...});
+}
+
+/// "a, b, c": the items, or what `text_of` makes of each, with `separator` between them.
+template <typename Items, typename TextOf = std::identity>
+requires(!std::is_convertible_v<Items, std::string_view>) std::string
+    join(const Items& items, std::string_view separator = ", ", const TextOf& text_of = {}) {
+  std::string text;
+  for (const auto& item : items) text += sentence(text.empty() ? "" : separator, std::invoke(text_of, item));
+  return text;
+}
+
+/// The same for the first `most` items: "a, b and 3 more".
+template <typename Items, typename TextOf = std::identity>
+std::string join_some(const Items& items, std::size_t most, std::string_view separator = ", ",
+                      const TextOf& text_of = {}) {
+  if (items.size() <= most) return join(items, separator, text_of);
+  return sentence(join(std::span(items).first(most), separator, text_of), " and ", items.size() - most, " more");
 }
 
 }  // namespace gossamer

@@ -160,17 +160,8 @@ bool Options::flag(std::string_view key) const {
 
 std::size_t Options::choice(std::string_view key, std::initializer_list<std::string_view> choices) const {
   const auto place = std::find(choices.begin(), choices.end(), text(key));
-  if (place == choices.end()) refuse(key, "one of " + join({choices.begin(), choices.size()}));
+  if (place == choices.end()) refuse(key, "one of " + join(choices));
   return static_cast<std::size_t>(place - choices.begin());
-}
-
-std::string join(std::span<const std::string_view> names) {
-  std::string text;
-  for (std::string_view name : names) {
-    if (!text.empty()) text += ", ";
-    text += name;
-  }
-  return text;
 }
 
 void refuse_unknown(std::string_view kind, std::string_view name, std::span<const std::string_view> known) {

@@ -8,6 +8,8 @@
 #include <string_view>
 #include <vector>
 
+#include "base/sentence.hpp"
+
 namespace gossamer {
 
 /// One key that a codec, a topology, a transport or the configuration understands.
@@ -60,9 +62,6 @@ class Options {
   std::map<std::string, std::string> given_;
   std::map<std::string, std::string, std::less<>> values_;
 };
-
-/// "a, b, c", for messages that list the valid values.
-std::string join(std::span<const std::string_view> names);
 
 /// Throws `argument`: `unknown <kind> 'name'; known: …`.
 [[noreturn]] void refuse_unknown(std::string_view kind, std::string_view name, std::span<const std::string_view> known);

@@ -211,8 +211,7 @@ std::string Links::text() const {
     if (hosts > 1) racks.push_back(hosts);
   }
   if (racks.empty()) return text;
-  text += "; racks of ";
-  for (std::size_t i = 0; i < std::min(racks.size(), kShown); ++i) text += sentence(i == 0 ? "" : ", ", racks[i]);
+  text += "; racks of " + join(std::span(racks).first(std::min(racks.size(), kShown)));
   return text + (racks.size() > kShown ? ", ... hosts" : " hosts");
 }
 

@@ -146,12 +146,8 @@ void add_round(MixingMatrices& matrices, const MixingRound& round, std::span<con
 
 std::string list_ranks(std::span<const std::size_t> vertices, std::span<const int> rank_of) {
   constexpr std::size_t kShown = 8;
-  std::string text = vertices.size() == 1 ? "rank" : "ranks";
-  for (std::size_t i = 0; i < std::min(vertices.size(), kShown); ++i) {
-    text += sentence(i == 0 ? " " : ", ", rank_of[vertices[i]]);
-  }
-  if (vertices.size() > kShown) text += sentence(" and ", vertices.size() - kShown, " more");
-  return text;
+  const auto rank = [&](std::size_t vertex) { return rank_of[vertex]; };
+  return (vertices.size() == 1 ? "rank " : "ranks ") + join_some(vertices, kShown, ", ", rank);
 }
 
 }  // namespace

@@ -67,9 +67,8 @@ NumaNodes NumaNodes::find(const std::string& cores) {
 std::string NumaNodes::describe() const {
   if (allowed.empty()) return "unknown";
   if (count == 1) return "1 node";
-  std::string text = sentence(count, " nodes, and this process may run on node", allowed.size() > 1 ? "s" : "");
-  for (const int node : allowed) text += sentence(" ", node);
-  return text;
+  return sentence(count, " nodes, and this process may run on node", allowed.size() > 1 ? "s " : " ",
+                  join(allowed, " "));
 }
 
 }  // namespace gossamer

@@ -99,10 +99,7 @@ std::vector<std::size_t> falling_prime_factors(std::size_t number) {
 }
 
 std::string torus_spec(std::span<const std::size_t> factors) {
-  if (factors.size() < 2) return "ring";
-  std::string text = "torus:";
-  for (const std::size_t factor : factors) text += sentence(text.back() == ':' ? "" : "x", factor);
-  return text;
+  return factors.size() < 2 ? "ring" : "torus:" + join(factors, "x");
 }
 
 std::vector<std::size_t> nearest_to_square(std::size_t number) {

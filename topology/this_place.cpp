@@ -1,43 +1,29 @@
 #include <sched.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <array>
-#include <fstream>
-#include <sstream>
 
 #include "base/error.hpp"
+#include "base/host_name.hpp"
 #include "base/number.hpp"
 #include "base/philox.hpp"
+#include "base/text.hpp"
 #include "topology/numa.hpp"
 #include "topology/topology.hpp"
 
 namespace gossamer {
 namespace {
 
-std::string first_line(const char* path) {
-  std::ifstream file(path);
-  std::string line;
-  std::getline(file, line);
-  return line;
-}
-
 std::string network_namespace() {
   struct stat status {};
   return stat("/proc/self/ns/net", &status) == 0 ? std::to_string(status.st_ino) : std::string();
-}
-
-std::string hostname() {
-  std::array<char, 256> name{};
-  return gethostname(name.data(), name.size() - 1) == 0 ? std::string(name.data()) : std::string();
 }
 
 // The boot id tells machines apart whatever their names are. The network namespace separates containers, and the
 // emulated hosts of a single machine, that must talk through the network as if they were far apart.
 std::uint64_t host_identity() {
   const std::string identity =
-      first_line("/proc/sys/kernel/random/boot_id") + '\n' + network_namespace() + '\n' + hostname();
+      first_line("/proc/sys/kernel/random/boot_id") + '\n' + network_namespace() + '\n' + host_name();
   return fnv1a(identity.data(), identity.size());
 }
 
@@ -45,8 +31,7 @@ std::uint64_t host_identity() {
 bool is_bound_to(const std::string& cores) {
   cpu_set_t allowed;
   if (::sched_getaffinity(0, sizeof allowed, &allowed) != 0) return true;
-  std::istringstream list(cores);
-  for (std::string range; std::getline(list, range, ',');) {
+  for (const std::string_view range : split(cores, ',')) {
     const std::size_t dash = range.find('-');
     const auto first = parse_number<unsigned>(range.substr(0, dash)).value_or(0);
     const auto last = dash == std::string::npos ? first : parse_number<unsigned>(range.substr(dash + 1)).value_or(0);
@@ -60,7 +45,7 @@ int last_level_cache() {
   const std::string caches = sentence("/sys/devices/system/cpu/cpu", ::sched_getcpu(), "/cache/index");
   std::string cores;  // "0-7,64-71"
   for (int index = 0;; ++index) {
-    const std::string sharing = first_line(sentence(caches, index, "/shared_cpu_list").c_str());
+    const std::string sharing = first_line(sentence(caches, index, "/shared_cpu_list"));
     if (sharing.empty()) break;
     cores = sharing;
   }

@@ -17,10 +17,8 @@ const Key& key_named(const char* name) {
   const std::span<const Key> keys = config_keys();
   const auto found = std::ranges::find(keys, std::string_view(name), &Key::name);
   if (found != keys.end()) return *found;
-  std::string valid;
-  for (const Key& key : keys) valid += sentence(" ", key.name);
   fail(Status::argument, "a configuration has no key '", name, "'", did_you_mean(name, names_of_keys()),
-       "; its keys are", valid);
+       "; its keys are ", join(keys, " ", &Key::name));
 }
 
 /// Programs read these values as numbers, so they get no units.

@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "base/descriptors.hpp"
+#include "base/text.hpp"
 #include "lib/api/guard.hpp"
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/collectives/record_merge.hpp"
@@ -115,10 +116,7 @@ void log_description(const goss_comm& comm) {
   const Team& team = comm.communicator->team();
   if (!team.log.on(goss_comm_rank(&comm) == 0 ? LogLevel::info : LogLevel::debug)) return;
   const std::string text = team.describe();
-  for (std::size_t begin = 0, end = 0; begin < text.size(); begin = end + 1) {
-    end = std::min(text.find('\n', begin), text.size());
-    if (end > begin) team.log.info(std::string_view(text).substr(begin, end - begin));
-  }
+  for (const std::string_view line : split(text, '\n')) team.log.info(line);
 }
 
 /// Only rank 0 warns of commas and idle keys, since the ranks have the same keys and make the same calls.

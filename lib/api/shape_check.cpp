@@ -31,12 +31,6 @@ bool have_same_rows(Dims array, Dims tensor) noexcept {
   return given == wanted || given == 1 || wanted == 1 || product_of(array) == wanted;
 }
 
-std::string dims_in_words(Dims dims) {
-  std::string words;
-  for (const std::size_t dim : dims) words += sentence(words.empty() ? "" : ", ", dim);
-  return "(" + words + ")";
-}
-
 }  // namespace
 
 goss_status goss_tensor_check_shape(goss_tensor* tensor, int ndim, const size_t* dims) {
@@ -50,8 +44,8 @@ goss_status goss_tensor_check_shape(goss_tensor* tensor, int ndim, const size_t*
     const Shards* const shards = slot.tensor->plan().shards();
     const bool is_shard = shards != nullptr && count == shards->of(slot.tensor->team().rank).count;
     if ((is_shard || count == product_of(wanted)) && (count == 0 || have_same_rows(given, wanted))) return;
-    fail(Status::argument, "'", slot.tensor->name(), "' has ", product_of(wanted), " elements with the row-major dims ",
-         dims_in_words(wanted), ", but the array has ", count, " with ", dims_in_words(given),
-         ": pass the array for which the tensor was registered");
+    fail(Status::argument, "'", slot.tensor->name(), "' has ", product_of(wanted),
+         " elements with the row-major dims (", join(wanted), "), but the array has ", count, " with (", join(given),
+         "): pass the array for which the tensor was registered");
   });
 }

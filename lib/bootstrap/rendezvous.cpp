@@ -5,9 +5,7 @@
 namespace gossamer {
 
 std::string Rendezvous::place() const {
-  std::string text = address;
-  for (const std::uint16_t port : ports) text += (port == ports.front() ? ":" : ",") + std::to_string(port);
-  return text;
+  return sentence(address, ":", join(ports, ","));
 }
 
 void Rendezvous::expect_wanted() const {

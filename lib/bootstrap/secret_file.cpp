@@ -13,6 +13,7 @@
 
 #include "base/descriptors.hpp"
 #include "base/error.hpp"
+#include "base/text.hpp"
 #include "base/token.hpp"
 #include "lib/bootstrap/job.hpp"
 #include "lib/bootstrap/short_text.hpp"
@@ -55,7 +56,7 @@ std::string text_in(const std::string& file, const std::string& what) {
 }
 
 Secret secret_in(std::string_view words, const std::string& what, Secret::Origin origin) {
-  const std::string text = trimmed(words);
+  const std::string text(trimmed(words));
   if (text.size() < kShortest || text.size() > kLongest) {
     fail(Status::argument, what, " must have ", kShortest, " to ", kLongest,
          " characters; `openssl rand -hex 16` makes such a text");

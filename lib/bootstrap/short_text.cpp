@@ -9,6 +9,7 @@
 
 #include "base/deadline.hpp"
 #include "base/error.hpp"
+#include "base/text.hpp"
 #include "net/socket.hpp"
 
 namespace gossamer {
@@ -22,7 +23,7 @@ std::string short_text_in(std::string_view bytes, std::size_t most, std::string_
     fail(Status::argument, what, " is in UTF-16, or no text: save it as UTF-8");
   }
   constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
-  std::string text = trimmed(bytes.substr(bytes.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0));
+  std::string text(trimmed(bytes.substr(bytes.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0)));
   if (text.size() > most || bytes.size() == most + kBytesAroundText) {
     fail(Status::argument, what, " has more than ", most, " bytes");
   }
@@ -63,13 +64,6 @@ std::string read_short_text_from_pipe(const std::string& file, std::size_t most,
   }
   bytes.resize(filled);
   return short_text_in(bytes, most, what);
-}
-
-std::string trimmed(std::string_view text) {
-  constexpr std::string_view kBlanks = " \t\r\n";
-  const std::size_t first = text.find_first_not_of(kBlanks);
-  if (first == std::string_view::npos) return {};
-  return std::string(text.substr(first, text.find_last_not_of(kBlanks) + 1 - first));
 }
 
 }  // namespace gossamer

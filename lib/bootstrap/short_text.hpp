@@ -14,7 +14,4 @@ std::string read_short_text(const std::string& file, std::size_t most, std::stri
 /// The same of a pipe, which its writer must close within `seconds`.
 std::string read_short_text_from_pipe(const std::string& file, std::size_t most, std::string_view what, double seconds);
 
-/// Without blanks and line ends at both ends.
-std::string trimmed(std::string_view text);
-
 }  // namespace gossamer

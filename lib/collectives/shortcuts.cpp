@@ -94,9 +94,8 @@ std::size_t Shortcuts::most_payload_bytes() const noexcept {
 
 std::string Shortcuts::describe() const {
   if (dimensions_.empty()) return {};
-  std::string text;
-  for (const RankDimension& dimension : dimensions_) text += sentence(text.empty() ? "" : " ", dimension.describe());
-  return sentence(text, ", for records and ", far_ ? "payloads" : "uncompressed tensors", " of up to ",
+  return sentence(join(dimensions_, " ", &RankDimension::describe), ", for records and ",
+                  far_ ? "payloads" : "uncompressed tensors", " of up to ",
                   (far_ ? limits::kMostFarBytes : limits::kMostNearBytes) / 1024, " KiB");
 }
 

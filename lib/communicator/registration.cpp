@@ -57,9 +57,7 @@ struct TensorDescription {
   if (theirs.dims == mine.dims) {
     fail(Status::mismatch, both, "with another codec than rank ", mine.rank, ", which has ", wanted->choice.spec);
   }
-  std::string dims;
-  for (const std::size_t dim : wanted->shape.dims) dims += sentence(dims.empty() ? "" : ", ", dim);
-  fail(Status::mismatch, both, "with other dims than rank ", mine.rank, ", which has (", dims, ")");
+  fail(Status::mismatch, both, "with other dims than rank ", mine.rank, ", which has (", join(wanted->shape.dims), ")");
 }
 
 /// All ranks hear of a refusal before this rank throws. `wanted` is null if this rank registers fewer tensors than

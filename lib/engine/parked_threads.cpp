@@ -8,16 +8,15 @@
 #include <fstream>
 
 #include "base/start_thread.hpp"
+#include "base/text.hpp"
 
 namespace gossamer {
 namespace {
 
 /// Whether Gossamer or UCX has started the thread. Such a thread registers no tensor of the program.
 bool serves_library(const std::filesystem::path& task) {
-  std::string name;
-  std::getline(std::ifstream(task / "comm"), name);
-  std::string of_program;  // The program's threads inherit this name.
-  std::getline(std::ifstream("/proc/self/comm"), of_program);
+  const std::string name = first_line(task / "comm");
+  const std::string of_program = first_line("/proc/self/comm");  // The program's threads inherit this name.
   return name != of_program && (name == kThreadName || name == "async");
 }
 

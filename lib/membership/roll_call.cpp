@@ -17,9 +17,7 @@ struct Party {
 
 std::string name_of(const std::vector<int>& ranks) {
   constexpr std::size_t kMostNamed = 8;
-  std::string text = ranks.size() == 1 ? "rank" : "ranks";
-  for (std::size_t i = 0; i < std::min(ranks.size(), kMostNamed); ++i) text += sentence(" ", ranks[i]);
-  return ranks.size() <= kMostNamed ? text : sentence(text, " and ", ranks.size() - kMostNamed, " more");
+  return (ranks.size() == 1 ? "rank " : "ranks ") + join_some(ranks, kMostNamed, " ");
 }
 
 }  // namespace

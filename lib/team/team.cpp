@@ -15,12 +15,6 @@ namespace {
 /// A rank that is on its way out waits so long for the others.
 constexpr double kPartingSeconds = 5;
 
-std::string list_of(const std::vector<int>& ranks) {
-  std::string text;
-  for (const int rank : ranks) text += sentence(" ", rank);
-  return text;
-}
-
 }  // namespace
 
 Team::Team(Config configuration, int own_rank, int ranks)
@@ -145,7 +139,7 @@ void Team::log_survived_failures() const {
     }
   }
   if (const std::vector<int> ranks = ranks_cut_off(); !ranks.empty()) {
-    log.warn("deaths have cut this rank off from others, with which it no longer mixes:", list_of(ranks));
+    log.warn("deaths have cut this rank off from others, with which it no longer mixes: ", join(ranks, " "));
   }
 }
 
@@ -216,7 +210,7 @@ std::string Team::describe() const {
   text += "\n" + endpoint->describe() + "\n";
   for (const Failure& each : engine->failures()) text += "failed: " + each.sentence + "\n";
   if (const std::vector<int> ranks = ranks_cut_off(); !ranks.empty()) {
-    text += sentence("cut off by deaths, no longer mixed with:", list_of(ranks), "\n");
+    text += sentence("cut off by deaths, no longer mixed with: ", join(ranks, " "), "\n");
   }
   return text;
 }

@@ -139,8 +139,7 @@ class Reader {
 
 // The commas of a path separate items.
 std::string path_of(const Options& options, std::string_view spec) {
-  std::string path;
-  for (const std::string& item : options.items()) path += (path.empty() ? "" : ",") + item;
+  std::string path = join(options.items(), ",");
   if (path.empty()) fail(Status::argument, "'", spec, "' names no file; write file:PATH");
   return path;
 }

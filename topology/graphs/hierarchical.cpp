@@ -18,10 +18,7 @@ constexpr std::array kHierarchicalKeys = {
 
 [[noreturn]] void refuse_uneven(const Layout& layout) {
   constexpr std::size_t kShownHosts = 8;
-  std::string counts;
-  for (std::size_t host = 0; host < std::min(layout.ranks_per_host.size(), kShownHosts); ++host) {
-    counts += sentence(host == 0 ? "" : ", ", layout.ranks_per_host[host]);
-  }
+  std::string counts = join(layout.ranks_per_host.first(std::min(layout.ranks_per_host.size(), kShownHosts)));
   if (layout.ranks_per_host.size() > kShownHosts) counts += ", ...";
   fail(Status::argument, "topology ", layout.spec, " needs as many ranks on each host, but the ",
        layout.ranks_per_host.size(), " hosts have ", counts, "; hierarchical:local=K makes groups of K ranks, where K ",

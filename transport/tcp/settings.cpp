@@ -12,6 +12,7 @@
 
 #include "base/error.hpp"
 #include "base/number.hpp"
+#include "base/text.hpp"
 #include "net/round_trip.hpp"
 #include "transport/site.hpp"
 
@@ -109,9 +110,7 @@ Settings::Settings(const Options& options, const EndpointContext& context) {
   congestion = options.text("congestion");
   const Fd probe(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   if (!set_congestion(probe, congestion)) {
-    std::ifstream file("/proc/sys/net/ipv4/tcp_allowed_congestion_control");
-    std::string allowed;
-    std::getline(file, allowed);
+    const std::string allowed = first_line("/proc/sys/net/ipv4/tcp_allowed_congestion_control");
     options.refuse("congestion", "auto, or one that the system allows: " + allowed);
   }
 }

@@ -9,12 +9,12 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
-#include <fstream>
 #include <memory>
 #include <set>
 
 #include "base/fd.hpp"
 #include "base/number.hpp"
+#include "base/text.hpp"
 #include "transport/transport.hpp"
 #include "transport/ucx/tls.hpp"
 
@@ -30,14 +30,6 @@ std::vector<std::string> names_in(const std::string& folder) {
   }
   std::ranges::sort(names);
   return names;
-}
-
-/// Empty if the file cannot be read.
-std::string first_line(const std::string& path) {
-  std::ifstream file(path);
-  std::string line;
-  std::getline(file, line);
-  return line;
 }
 
 /// A name has one range at most. UCX takes a name with any other brackets as it stands.
@@ -117,7 +109,7 @@ std::string without_ranges(std::string_view devices) {
   const std::string_view negation = devices.substr(0, devices.starts_with('^') ? 1 : 0);
   std::vector<std::string> names;
   for (const std::string_view name : split(devices.substr(negation.size()), ',')) append_range(name, names);
-  return sentence(negation, joined(names));
+  return sentence(negation, join(names, ","));
 }
 
 std::string devices_for_tcp(std::string_view devices, const std::string& system) {
@@ -133,7 +125,7 @@ std::string devices_for_tcp(std::string_view devices, const std::string& system)
   };
   if (std::ranges::none_of(names, is_port)) return all;
   std::erase_if(names, [&](std::string_view name) { return !is_in("/class/net/", name); });
-  return sentence(negated && !names.empty() ? "^" : "", joined(names));
+  return sentence(negated && !names.empty() ? "^" : "", join(names, ","));
 }
 
 bool is_bridge(const std::string& device, const std::string& system) {

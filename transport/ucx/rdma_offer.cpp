@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/text.hpp"
 #include "transport/rdma.hpp"
 #include "transport/site.hpp"
 #include "transport/ucx/c_defaults.hpp"
@@ -13,7 +14,6 @@
 namespace gossamer {
 namespace {
 
-using ucx::joined;
 using ucx::RdmaPort;
 
 bool is_name_of(std::string_view name, const RdmaPort& port) {
@@ -25,7 +25,7 @@ bool is_name_of(std::string_view name, const RdmaPort& port) {
 std::vector<RdmaPort> selected(std::vector<RdmaPort> ports, std::string_view devices, bool is_interface) {
   if (devices.empty()) return ports;
   const bool negated = devices.starts_with('^');
-  const std::vector<std::string_view> names = ucx::split(devices.substr(negated ? 1 : 0), ',');
+  const std::vector<std::string_view> names = split(devices.substr(negated ? 1 : 0), ',');
   std::erase_if(ports, [&](const RdmaPort& port) {
     const std::vector<std::string> ip_devices = is_interface ? ucx::ip_devices_of(port) : std::vector<std::string>();
     return negated == std::ranges::any_of(names, [&](std::string_view name) {
@@ -173,19 +173,19 @@ std::string without_rdma_ports(std::string_view devices) {
   if (devices.empty() || devices.starts_with('^')) return std::string(devices);
   const std::vector<RdmaPort> ports = ucx::rdma_ports();
   std::vector<std::string> others;
-  for (const std::string_view name : ucx::split(devices, ',')) {
+  for (const std::string_view name : split(devices, ',')) {
     if (std::ranges::find(ports, name.substr(0, name.find(':')), &RdmaPort::device) == ports.end()) {
       others.emplace_back(name);
     }
   }
-  return joined(others, ",");
+  return join(others, ",");
 }
 
 std::string describe_rdma() {
   const std::vector<RdmaPort> ports = ucx::rdma_ports();
   std::string text = ports.empty() ? "no ports\n" : "";
   for (const RdmaPort& port : ports) {
-    const std::string ip_devices = joined(ucx::ip_devices_of(port), ", ");
+    const std::string ip_devices = join(ucx::ip_devices_of(port));
     const std::string closed = ucx::why_not_open(port);
     text += sentence("port ", port.name, ": ", port.state, ", ", port.link_layer,
                      ip_devices.empty() ? "" : ", IP devices " + ip_devices, closed.empty() ? "" : "; " + closed, '\n');

@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <iterator>
 
+#include "base/text.hpp"
 #include "transport/rdma.hpp"
 #include "transport/ucx/cache_guard.hpp"
 #include "transport/ucx/devices.hpp"
@@ -187,7 +188,7 @@ std::string choose_devices(const EndpointContext& context, Configuration& config
       std::erase(names, "lo");
       if (names.empty()) names = running_devices();
     }
-    for (const std::string& name : names) devices += (devices.empty() ? "" : ",") + name;
+    devices = join(names, ",");
   }
   configuration.set("NET_DEVICES", devices.empty() ? "all" : devices);
   for (const std::string_view device : split(devices, ',')) {
@@ -267,7 +268,7 @@ Settings make_rdma_settings(const EndpointContext& context) {
   Settings settings{};
   settings.purpose = Purpose::rdma;
   settings.tls = RdmaTransports(context.rdma.tls).text();
-  settings.devices = joined(context.rdma.ports);
+  settings.devices = join(context.rdma.ports, ",");
   settings.registers_buffers = !context.rdma.copies;
   configuration.set("TLS", settings.tls);
   configuration.set("NET_DEVICES", settings.devices);
@@ -290,7 +291,7 @@ Settings make_probe_settings(const std::string& port, const std::string& tls) {
   Configuration configuration;
   Settings settings{};
   settings.purpose = Purpose::probe;
-  settings.tls = joined(RdmaTransports(tls).datagrams);
+  settings.tls = join(RdmaTransports(tls).datagrams, ",");
   settings.devices = port;
   configuration.set("TLS", settings.tls);
   configuration.set("NET_DEVICES", port);

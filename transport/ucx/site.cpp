@@ -9,6 +9,7 @@
 #include "base/error.hpp"
 #include "base/file_limit.hpp"
 #include "base/number.hpp"
+#include "base/text.hpp"
 #include "transport/rdma.hpp"
 #include "transport/ucx/c_defaults.hpp"
 #include "transport/ucx/devices.hpp"
@@ -29,7 +30,7 @@ int bytes_of(std::string_view size) {
 
 std::string first_with_ip(std::string_view devices) {
   if (devices.starts_with('^')) return {};  // all but these
-  for (const std::string_view name : ucx::split(devices, ',')) {
+  for (const std::string_view name : split(devices, ',')) {
     if (::if_nametoindex(std::string(name).c_str()) != 0) return std::string(name);
   }
   return {};

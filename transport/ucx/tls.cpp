@@ -4,6 +4,9 @@
 #include <array>
 #include <initializer_list>
 
+#include "base/sentence.hpp"
+#include "base/text.hpp"
+
 namespace gossamer::ucx {
 namespace {
 
@@ -82,7 +85,7 @@ std::string without_rdma(std::string_view tls) {
     std::vector<std::string_view> names = listed.names;
     std::erase_if(names, [](std::string_view name) { return name.ends_with(":aux"); });  // UCX 1.13 would warn
     names.emplace_back("ib");
-    return "^" + joined(names);
+    return "^" + join(names, ",");
   }
   if (listed.any_of({"all"})) return "^ib";
   std::string rest = "self";
@@ -109,7 +112,7 @@ RdmaTransports::RdmaTransports(std::string_view tls, bool has_mlx5) {
 }
 
 std::string RdmaTransports::text() const {
-  std::string tls = joined(for_data);
+  std::string tls = join(for_data, ",");
   for (const std::string_view name : datagrams) {
     if (!tls.empty() && std::ranges::count(for_data, name) == 0) tls.append(",").append(name).append(":aux");
   }
@@ -119,16 +122,6 @@ std::string RdmaTransports::text() const {
 std::size_t RdmaTransports::count() const noexcept {
   const auto is_reliable = [](std::string_view name) { return !name.starts_with("ud"); };
   return static_cast<std::size_t>(std::ranges::count_if(for_data, is_reliable)) + datagrams.size();
-}
-
-std::vector<std::string_view> split(std::string_view text, char separator) {
-  std::vector<std::string_view> parts;
-  for (std::size_t start = 0; start <= text.size();) {
-    const std::size_t end = std::min(text.find(separator, start), text.size());
-    if (end > start) parts.push_back(text.substr(start, end - start));
-    start = end + 1;
-  }
-  return parts;
 }
 
 }  // namespace gossamer::ucx

@@ -32,14 +32,4 @@ struct RdmaTransports {
   std::vector<std::string_view> datagrams;  ///< set connections up; some may be for data, too
 };
 
-/// The parts between separators, without the empty ones.
-std::vector<std::string_view> split(std::string_view text, char separator);
-/// The parts with `separator` between them.
-template <typename Text>
-std::string joined(const std::vector<Text>& parts, std::string_view separator = ",") {
-  std::string text;
-  for (const Text& part : parts) text.append(text.empty() ? "" : separator).append(part);
-  return text;
-}
-
 }  // namespace gossamer::ucx

@@ -13,12 +13,9 @@ constexpr std::size_t kMostPersonsNamed = 8;
 
 /// Returns words like "rank 1 (host a), rank 2 (host b) have died", and an empty text for nobody.
 std::string clause_about(const Persons& persons, std::string_view of_one, std::string_view of_several) {
-  std::string text;
-  for (const auto& each : std::span(persons).first(std::min(persons.size(), kMostPersonsNamed))) {
-    text +=
-        sentence(text.empty() ? "" : ", ", "rank ", each.rank, each.host.empty() ? "" : " (host " + each.host + ")");
-  }
-  if (persons.size() > kMostPersonsNamed) text += sentence(" and ", persons.size() - kMostPersonsNamed, " more");
+  const std::string text = join_some(persons, kMostPersonsNamed, ", ", [](const auto& each) {
+    return sentence("rank ", each.rank, each.host.empty() ? "" : " (host " + each.host + ")");
+  });
   return text.empty() ? text : sentence(text, " ", persons.size() == 1 ? of_one : of_several);
 }
 

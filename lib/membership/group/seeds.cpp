@@ -11,6 +11,7 @@
 #include "base/descriptors.hpp"
 #include "base/error.hpp"
 #include "base/host_name.hpp"
+#include "base/text.hpp"
 #include "base/token.hpp"
 #include "lib/bootstrap/job.hpp"
 #include "lib/bootstrap/short_text.hpp"

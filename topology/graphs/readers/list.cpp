@@ -5,17 +5,13 @@
 #include <utility>
 
 #include "base/number.hpp"
+#include "base/text.hpp"
 #include "topology/graphs/readers/graph_file.hpp"
 
 namespace gossamer {
 namespace {
 
 constexpr std::string_view kBlanks = " \t";
-
-std::string_view trimmed(std::string_view text, std::string_view blanks = kBlanks) {
-  const std::size_t start = std::min(text.find_first_not_of(blanks), text.size());
-  return text.substr(start, text.find_last_not_of(blanks) + 1 - start);
-}
 
 // The fields of a line, which may be in quotes. The separator ' ' stands for any number of blanks. Nothing if a quote
 // is not closed.

@@ -25,10 +25,9 @@ void UnusedData::add(std::string_view owners, std::string_view name, std::string
 }
 
 std::string UnusedData::text() const {
-  std::string all;
-  for (const auto& [datum, line] : lines_) {
-    all += sentence(all.empty() ? "" : ", ", datum, line == 0 ? "" : sentence(" (line ", line, ")"));
-  }
+  const std::string all = join(lines_, ", ", [](const auto& each) {
+    return each.second == 0 ? each.first : sentence(each.first, " (line ", each.second, ")");
+  });
   return has_more_ ? all + " and more" : all;
 }
 

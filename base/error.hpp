@@ -48,7 +48,7 @@ namespace detail {
 /// Throws `Error{status}` with the parts joined.
 template <typename... Parts>
 [[noreturn]] void fail(Status status, const Parts&... parts) {
-  detail::throw_error(status, {detail::Part(parts)...});
+  detail::throw_error(status, {detail::as_part(parts)...});
 }
 
 }  // namespace gossamer

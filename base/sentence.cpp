@@ -2,29 +2,18 @@
 
 namespace gossamer::detail {
 
-void Part::append_to(std::string& text) const {
-  switch (kind_) {
-    case Kind::text:
-      text += text_;
-      break;
-    case Kind::character:
-      text += character_;
-      break;
-    case Kind::signed_integer:
-      text += std::to_string(signed_);
-      break;
-    case Kind::unsigned_integer:
-      text += std::to_string(unsigned_);
-      break;
-    case Kind::real:
-      text += general(real_, 6);
-      break;
-  }
-}
-
 std::string joined(std::initializer_list<Part> parts) {
   std::string text;
-  for (const Part& part : parts) part.append_to(text);
+  const auto append = [&]<typename Value>(Value value) {
+    if constexpr (std::is_same_v<Value, double>) {
+      text += general(value, 6);
+    } else if constexpr (std::is_same_v<Value, std::string_view> || std::is_same_v<Value, char>) {
+      text += value;
+    } else {
+      text += std::to_string(value);
+    }
+  };
+  for (const Part& part : parts) std::visit(append, part);
   return text;
 }
 

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 #include <type_traits>
+#include <variant>
 
 #include "base/number.hpp"
 
@@ -14,40 +15,20 @@ namespace detail {
 
 /// One argument of sentence() or fail(): a text, a character or a number. A Part owns no text. Thanks to Parts the
 /// code that formats and joins exists once, and not once for each list of argument types.
-class Part {
- public:
-  template <typename Value>
-  explicit Part(const Value& value) noexcept {
-    if constexpr (std::is_floating_point_v<Value>) {
-      kind_ = Kind::real;
-      real_ = static_cast<double>(value);
-    } else if constexpr (std::is_same_v<Value, char>) {
-      kind_ = Kind::character;
-      character_ = value;
-    } else if constexpr (std::is_signed_v<Value>) {
-      kind_ = Kind::signed_integer;
-      signed_ = value;
-    } else if constexpr (std::is_unsigned_v<Value>) {
-      kind_ = Kind::unsigned_integer;
-      unsigned_ = value;
-    } else {
-      text_ = std::string_view(value);
-    }
+using Part = std::variant<std::string_view, char, long long, unsigned long long, double>;
+
+template <typename Value>
+Part as_part(const Value& value) noexcept {
+  if constexpr (std::is_floating_point_v<Value>) {
+    return static_cast<double>(value);
+  } else if constexpr (std::is_same_v<Value, char>) {
+    return value;
+  } else if constexpr (std::is_integral_v<Value>) {
+    return std::conditional_t<std::is_signed_v<Value>, long long, unsigned long long>{value};
+  } else {
+    return std::string_view(value);
   }
-
-  void append_to(std::string& text) const;
-
- private:
-  enum class Kind { text, character, signed_integer, unsigned_integer, real };
-  Kind kind_ = Kind::text;
-  union {
-    std::string_view text_;
-    char character_;
-    long long signed_;
-    unsigned long long unsigned_;
-    double real_;
-  };
-};
+}
 
 std::string joined(std::initializer_list<Part> parts);
 
@@ -57,7 +38,7 @@ std::string joined(std::initializer_list<Part> parts);
 /// digits.
 template <typename... Parts>
 std::string sentence(const Parts&... parts) {
-  return detail::joined({detail::Part(parts)...});
+  return detail::joined({detail::as_part(parts)...});
 }
 
 /// "a, b, c": the items, or what `text_of` makes of each, with `separator` between them.

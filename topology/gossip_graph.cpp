@@ -33,12 +33,6 @@ std::vector<MixingRound> average_by_digits(std::span<const std::size_t> members,
   return rounds;
 }
 
-std::size_t ceil_log2(std::size_t size) noexcept {
-  std::size_t count = 0;
-  while ((std::size_t{1} << count) < size) ++count;
-  return count;
-}
-
 GossipGraph random_connected_graph(const Layout& layout, std::string_view hint,
                                    const std::function<GossipGraph(Random&)>& make) {
   constexpr int kAttempts = 100;

@@ -67,8 +67,6 @@ void average(MixingRound& round, std::span<const std::size_t> members);
 /// Rounds that average over the digits of an index into `members`, one digit a round: digit d has factors[d] values,
 /// the first varies fastest, and the factors multiply to members.size(). All members are equal after them.
 std::vector<MixingRound> average_by_digits(std::span<const std::size_t> members, std::span<const std::size_t> factors);
-/// ⌈log2 size⌉: the rounds after which news reaches `size` ranks when the number of informed ranks doubles in each.
-std::size_t ceil_log2(std::size_t size) noexcept;
 
 /// Calls `make` with other random numbers of `layout.seed` until its graph is strongly connected over all rounds.
 /// Throws `argument` after 100 attempts, with `hint` on what to change.

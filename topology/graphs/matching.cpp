@@ -1,4 +1,5 @@
 #include <array>
+#include <bit>
 #include <numeric>
 
 #include "topology/gossip_graph.hpp"
@@ -15,7 +16,7 @@ constexpr std::array kMatchingKeys = {
 // Ghosh, Prabhakar, Shah, IEEE Trans. Information Theory 52, 2006.
 GossipGraph matching(const Options& options, const Layout& layout) {
   const auto asked = static_cast<std::size_t>(options.integer("rounds", 0, 1 << 20));
-  const std::size_t rounds = asked != 0 ? asked : 2 * ceil_log2(layout.size);
+  const std::size_t rounds = asked != 0 ? asked : 2 * static_cast<std::size_t>(std::bit_width(layout.size - 1));
   return random_connected_graph(layout, "more rounds= help", [&](Random& random) {
     GossipGraph graph{.size = layout.size, .rounds = std::vector<MixingRound>(rounds), .weighted = true};
     std::vector<std::size_t> order(layout.size);

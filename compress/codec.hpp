@@ -63,9 +63,9 @@ class TensorCodec {
   /// Registry name plus layout version ("int8.2"): changes whenever the payload's or the saved state's layout does.
   [[nodiscard]] virtual std::string_view name() const noexcept = 0;
   /// Memory that later calls need, such as a warm start; `goss_tensor_save` saves it. Empty for codecs without any.
-  [[nodiscard]] virtual std::span<float> state() noexcept = 0;
-  /// Back to the state of a new object.
-  virtual void reset() = 0;
+  [[nodiscard]] virtual std::span<float> state() noexcept { return {}; }
+  /// Back to the state of a new object. A codec that remembers anything must override this function.
+  virtual void reset() {}
 
   // This object as a Codec or as a LinearCodec; null if the object is of the other kind.
   [[nodiscard]] virtual Codec* stepwise() noexcept { return nullptr; }

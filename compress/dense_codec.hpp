@@ -1,6 +1,7 @@
 #pragma once
 
 #include <algorithm>
+#include <cmath>
 #include <optional>
 #include <string_view>
 
@@ -14,8 +15,6 @@ namespace gossamer {
 class DenseCodec : public Codec {
  public:
   [[nodiscard]] std::string_view name() const noexcept final { return name_; }
-  [[nodiscard]] std::span<float> state() noexcept final { return {}; }
-  void reset() final {}
   [[nodiscard]] std::size_t max_payload(std::size_t count) const noexcept final {
     return sizeof(std::uint64_t) + body_bytes(count);
   }
@@ -106,8 +105,11 @@ class BlockCodec : public DenseCodec {
   [[nodiscard]] virtual std::optional<kernels::CodeFormat> code_format() const noexcept { return {}; }
   virtual void encode_blocks(Chunk chunk, const Blocks<MutableBytes>& out) const noexcept = 0;
   virtual void add_blocks(const Blocks<Bytes>& in, float scale, std::span<float> out) const noexcept = 0;
-  /// Whether an encoder may write `value` as a block's float number `index`.
-  [[nodiscard]] virtual bool possible(float value, std::size_t index) const noexcept = 0;
+  /// Whether an encoder may write `value` as a block's float number `index`. By default that is a scale, or NaN, by
+  /// which an encoder passes on a block that is not finite.
+  [[nodiscard]] virtual bool possible(float value, std::size_t /*index*/) const noexcept {
+    return !(value < 0.0F) && !std::isinf(value);
+  }
 
   /// Calls visit(first value, values, floats, codes) for each block of `count` values.
   template <typename Memory, typename Visit>

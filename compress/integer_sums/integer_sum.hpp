@@ -96,8 +96,6 @@ class SharedScaleSum : public IntegerSum {
 
   [[nodiscard]] std::span<float> maxima() noexcept final { return maxima_; }
   [[nodiscard]] bool surveys() const noexcept final { return true; }
-  [[nodiscard]] std::span<float> state() noexcept final { return {}; }
-  void reset() final {}
   void begin(Chunk tensor, const StepContext& context) override;
   void begin_on_device(std::span<const kernels::Moments> blocks, const StepContext& context) final;
 

@@ -26,8 +26,6 @@ class SignVote : public IntegerSum {
  public:
   SignVote(std::string_view name, std::string_view codec) noexcept : IntegerSum(name, format_of(codec)) {}
 
-  [[nodiscard]] std::span<float> state() noexcept override { return {}; }
-  void reset() override {}
   [[nodiscard]] bool surveys() const noexcept override { return false; }
   void begin(Chunk, const StepContext& context) override {
     unit_ = context.input_scale;

@@ -31,8 +31,6 @@ class EntryAtomo final : public Codec {
   explicit EntryAtomo(double share) noexcept : share_(share) {}
 
   [[nodiscard]] std::string_view name() const noexcept override { return "atomo.2"; }
-  [[nodiscard]] std::span<float> state() noexcept override { return {}; }
-  void reset() override {}
   [[nodiscard]] std::size_t max_payload(std::size_t count) const noexcept override {
     return max_sparse_payload(ValueCoder::fp32, count);
   }
@@ -79,8 +77,6 @@ class SpectralAtomo final : public Codec {
   }
 
   [[nodiscard]] std::string_view name() const noexcept override { return "atomo.2"; }
-  [[nodiscard]] std::span<float> state() noexcept override { return {}; }
-  void reset() override {}
   [[nodiscard]] std::size_t grain() const noexcept override { return cols_; }
   [[nodiscard]] std::size_t max_payload(std::size_t count) const noexcept override {
     return kHeader + (count / cols_ + kBlockRows - 1) / kBlockRows * sizeof(std::uint32_t) + count * sizeof(float);

@@ -28,8 +28,6 @@ class SharedChoice final : public LinearCodec {
         sum_(chosen) {}
 
   [[nodiscard]] std::string_view name() const noexcept override { return setup_.name; }
-  [[nodiscard]] std::span<float> state() noexcept override { return {}; }
-  void reset() override {}
   [[nodiscard]] std::vector<std::size_t> vectors() const override { return {sum_.size()}; }
   [[nodiscard]] std::string_view wire() const noexcept override { return setup_.wire; }
 

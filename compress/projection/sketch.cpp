@@ -36,8 +36,6 @@ class Sketch final : public LinearCodec {
   }
 
   [[nodiscard]] std::string_view name() const noexcept override { return "sketch.1"; }
-  [[nodiscard]] std::span<float> state() noexcept override { return {}; }
-  void reset() override {}
   [[nodiscard]] std::vector<std::size_t> vectors() const override { return {sketch_.cells().size(), size_.candidates}; }
   [[nodiscard]] std::string_view wire() const noexcept override { return "identity"; }
 

@@ -28,7 +28,6 @@ class Cast final : public BlockCodec {
   void add_blocks(const Blocks<Bytes>& in, float scale, std::span<float> out) const noexcept override {
     kernels::add_widened(half_, in.codes, scale, out);
   }
-  [[nodiscard]] bool possible(float /*value*/, std::size_t /*index*/) const noexcept override { return false; }
 
   DType half_;
 };

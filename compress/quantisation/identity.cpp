@@ -14,8 +14,6 @@ class Identity final : public InPlaceCodec {
   explicit Identity(DType type) noexcept : type_(type) {}
 
   [[nodiscard]] std::string_view name() const noexcept override { return "identity.1"; }
-  [[nodiscard]] std::span<float> state() noexcept override { return {}; }
-  void reset() override {}
 
   [[nodiscard]] std::size_t max_payload(std::size_t count) const noexcept override { return count * size_of(type_); }
   [[nodiscard]] std::size_t typical_payload(std::size_t count) const noexcept override { return max_payload(count); }

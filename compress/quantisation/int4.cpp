@@ -32,10 +32,6 @@ class Int4 final : public BlockCodec {
   void add_blocks(const Blocks<Bytes>& in, float scale, std::span<float> out) const noexcept override {
     kernels::add_int4(in.floats, in.codes, in.block, scale, out);
   }
-  /// NaN is how an encoder passes on a block that is not finite.
-  [[nodiscard]] bool possible(float value, std::size_t) const noexcept override {
-    return !(value < 0.0F) && !std::isinf(value);
-  }
 
   bool on_device_;  // the kernels know only the default block
 };

@@ -48,11 +48,6 @@ class Int8 final : public BlockCodec {
     kernels::add_int8(in.floats, in.codes, in.block, scale, out);
   }
 
-  /// NaN is how an encoder passes on a block that is not finite.
-  [[nodiscard]] bool possible(float value, std::size_t) const noexcept override {
-    return !(value < 0.0F) && !std::isinf(value);
-  }
-
   bool on_device_;  // the kernels know only this codec's default settings
   bool stochastic_;
   RandomStream own_;

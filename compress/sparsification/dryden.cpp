@@ -77,8 +77,6 @@ class Dryden final : public MergeableCodec {
   Dryden(double ratio, std::optional<IndexCoder> indices) : ratio_(ratio), indices_(indices), classes_(2 * kClasses) {}
 
   [[nodiscard]] std::string_view name() const noexcept override { return "dryden.1"; }
-  [[nodiscard]] std::span<float> state() noexcept override { return {}; }
-  void reset() override {}
   [[nodiscard]] std::size_t max_payload(std::size_t count) const noexcept override {
     return kKindBytes + std::max(max_counts_payload(count), max_sparse_payload(ValueCoder::fp32, count));
   }

@@ -44,7 +44,6 @@ class SparseCodec : public Base, public Sparse {
 
   [[nodiscard]] Sparse* sparse() noexcept final { return this; }
   [[nodiscard]] std::string_view name() const noexcept override { return method_.name; }
-  [[nodiscard]] std::span<float> state() noexcept override { return {}; }
   void reset() override { method_.selection->reset(); }
   [[nodiscard]] std::size_t max_payload(std::size_t count) const noexcept override;
   void accumulate(Bytes payload, float scale, Chunk out) const override;

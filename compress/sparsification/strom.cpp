@@ -21,8 +21,6 @@ class Strom final : public MergeableCodec {
   Strom(double tau, std::optional<IndexCoder> indices) noexcept : tau_(tau), indices_(indices) {}
 
   [[nodiscard]] std::string_view name() const noexcept override { return "strom.1"; }
-  [[nodiscard]] std::span<float> state() noexcept override { return {}; }
-  void reset() override {}
   [[nodiscard]] std::size_t max_payload(std::size_t count) const noexcept override { return max_counts_payload(count); }
   [[nodiscard]] std::size_t typical_sum(std::size_t count, int contributions) const noexcept override {
     const double density = 1 - std::pow(1 - kStromTypicalShare, contributions);

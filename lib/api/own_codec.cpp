@@ -84,7 +84,6 @@ class OwnCodec final : public Codec {
   }
 
   [[nodiscard]] std::string_view name() const noexcept override { return definition_->name; }
-  [[nodiscard]] std::span<float> state() noexcept override { return {}; }
   void reset() override { watch_ = {}; }
   [[nodiscard]] std::size_t max_payload(std::size_t count) const noexcept override {
     return sizeof(Header) + count * sizeof(float);

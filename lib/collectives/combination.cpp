@@ -48,8 +48,6 @@ class CombiningCodec final : public InPlaceCodec {
   CombiningCodec(Reduction reduction, DType dtype) noexcept : reduction_(reduction), dtype_(dtype) {}
 
   [[nodiscard]] std::string_view name() const noexcept override { return "combination.1"; }
-  [[nodiscard]] std::span<float> state() noexcept override { return {}; }
-  void reset() override {}
   [[nodiscard]] std::size_t max_payload(std::size_t count) const noexcept override { return count * size_of(dtype_); }
   [[nodiscard]] std::size_t typical_payload(std::size_t count) const noexcept override { return max_payload(count); }
   [[nodiscard]] bool surveys() const noexcept override { return false; }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstddef>
 #include <numeric>
 
@@ -36,6 +37,17 @@ void in_pieces(std::size_t total, std::size_t piece, const Work& work) {
     const std::size_t first = i * piece;
     work(first, total - first < piece ? total - first : piece);
   });
+}
+
+/// Like in_pieces(), and returns whether all calls have returned true.
+template <typename Work>
+bool all_pieces(std::size_t total, std::size_t piece, const Work& work) {
+  // Order of memory: share_work() puts all stores to this flag before its return.
+  std::atomic<bool> all{true};
+  in_pieces(total, piece, [&](std::size_t first, std::size_t size) {
+    if (!work(first, size)) all = false;
+  });
+  return all;
 }
 
 /// Calls look(first, size) for ranges that together are [0, total), and returns the results combined in their order.

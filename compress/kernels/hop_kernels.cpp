@@ -9,7 +9,6 @@
 
 #include <algorithm>
 #include <array>
-#include <atomic>
 #include <bit>
 #include <cmath>
 #include <cstring>
@@ -340,12 +339,9 @@ HWY_EXPORT(sweep_hop);
 
 bool sweep(Sweep kind, const Hop& hop) noexcept {
   constexpr std::size_t kValuesOfThread = std::size_t{1} << 15;
-  // Order of memory: share_work() puts all stores to this flag before its return.
-  std::atomic<bool> is_finite{true};
-  in_pieces(hop.values.size(), kValuesOfThread / hop.block * hop.block, [&](std::size_t first, std::size_t count) {
-    if (!HWY_DYNAMIC_DISPATCH(sweep_hop)(kind, hop, first, count)) is_finite = false;
-  });
-  return is_finite;
+  return all_pieces(
+      hop.values.size(), kValuesOfThread / hop.block * hop.block,
+      [&](std::size_t first, std::size_t count) { return HWY_DYNAMIC_DISPATCH(sweep_hop)(kind, hop, first, count); });
 }
 
 }  // namespace gossamer::kernels

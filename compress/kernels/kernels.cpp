@@ -6,7 +6,6 @@
 #include <hwy/highway.h>
 
 #include <algorithm>
-#include <atomic>
 #include <cmath>
 #include <functional>
 
@@ -309,12 +308,9 @@ bool rescale(DType type, MutableBytes values, double scale) noexcept {
 }
 
 bool all_finite(DType type, Bytes values) noexcept {
-  // Order of memory: share_work() puts all stores to this flag before its return.
-  std::atomic<bool> finite{true};
-  in_pieces(values.size(), kPieceBytes, [&](std::size_t first, std::size_t size) {
-    if (!HWY_DYNAMIC_DISPATCH(all_finite)(type, values.subspan(first, size))) finite = false;
+  return all_pieces(values.size(), kPieceBytes, [&](std::size_t first, std::size_t size) {
+    return HWY_DYNAMIC_DISPATCH(all_finite)(type, values.subspan(first, size));
   });
-  return finite;
 }
 
 void move_scaled(std::span<float> in, float scale, std::span<float> out) noexcept {

@@ -6,7 +6,6 @@
 #include <hwy/highway.h>
 
 #include <algorithm>
-#include <atomic>
 #include <bit>
 #include <cmath>
 #include <cstring>
@@ -174,13 +173,10 @@ void encode(std::span<const float> values, const Scaling& scaling, MutableBytes 
 }
 
 bool add(Bytes codes, const Scaling& scaling, float scale, std::span<float> out) noexcept {
-  // Order of memory: share_work() puts all stores to this flag before its return.
-  std::atomic<bool> finite{true};
-  in_pieces(out.size(), kernels::kPieceFloats, [&](std::size_t first, std::size_t size) {
+  return all_pieces(out.size(), kernels::kPieceFloats, [&](std::size_t first, std::size_t size) {
     const auto* const from = reinterpret_cast<const std::uint8_t*>(codes.data() + first);
-    if (!HWY_DYNAMIC_DISPATCH(add)(from, scaling, scale, out.subspan(first, size))) finite = false;
+    return HWY_DYNAMIC_DISPATCH(add)(from, scaling, scale, out.subspan(first, size));
   });
-  return finite;
 }
 
 }  // namespace gossamer::fp8

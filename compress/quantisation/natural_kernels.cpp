@@ -4,7 +4,6 @@
 // After foreach_target.h, which includes this file again for every instruction set.
 #include <hwy/highway.h>
 
-#include <atomic>
 #include <bit>
 #include <cstring>
 
@@ -194,14 +193,11 @@ void encode_fields(const RoundingSource& source, const Fields& out) noexcept {
 }
 
 bool add_fields(Bytes fields, Bytes signs, float scale, std::span<float> out) noexcept {
-  // Order of memory: share_work() puts all stores to this flag before its return.
-  std::atomic<bool> finite{true};
-  in_pieces(out.size(), kernels::kPieceFloats, [&](std::size_t first, std::size_t size) {
+  return all_pieces(out.size(), kernels::kPieceFloats, [&](std::size_t first, std::size_t size) {
     const auto* const from = reinterpret_cast<const std::uint8_t*>(fields.data() + first);
     const Bytes their_signs = signs.subspan(signs::bytes_of(first), signs::bytes_of(size));
-    if (!HWY_DYNAMIC_DISPATCH(add_fields)(from, their_signs, scale, out.subspan(first, size))) finite = false;
+    return HWY_DYNAMIC_DISPATCH(add_fields)(from, their_signs, scale, out.subspan(first, size));
   });
-  return finite;
 }
 
 void encode_codes(const RoundingSource& source, std::uint32_t base, MutableBytes codes) noexcept {

@@ -61,6 +61,13 @@ class MatchTable {
     return taken;
   }
 
+  /// Takes out all entries, and then calls use(entry) for each.
+  template <typename Use>
+  void drain(const Use& use) noexcept {
+    for (Entry* next = take_all([](const Entry&) { return true; }); next != nullptr;)
+      use(*std::exchange(next, next->next));
+  }
+
  private:
   struct Bucket {
     Entry* first = nullptr;

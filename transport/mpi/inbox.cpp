@@ -53,12 +53,11 @@ void Inbox::abandon(const Transfer& transfer) noexcept {
 bool Inbox::fail_all(Status status) noexcept {
   bool has_any = arriving_ != nullptr && arriving_->transfer != nullptr;
   if (has_any) settle_and_notify(*std::exchange(arriving_->transfer, nullptr), status, 0);
-  for (Entry* next = expected_.take_all([](const Entry&) { return true; }); next != nullptr;) {
-    Entry& entry = *std::exchange(next, next->next);
+  expected_.drain([&](Entry& entry) {
     settle_and_notify(*entry.transfer, status, 0);
     recycle(entry);
     has_any = true;
-  }
+  });
   return has_any;
 }
 

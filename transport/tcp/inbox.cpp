@@ -175,27 +175,16 @@ void Inbox::fail_all(Status status) noexcept {
     recycle(*message);
     if (receive != nullptr) finish(*receive, status, 0);
   }
-  for (Receive* receive = posted_.take_all([](const Receive&) { return true; }); receive != nullptr;) {
-    Receive& failed = *receive;
-    receive = failed.next;
-    finish(failed, status, 0);
-  }
+  posted_.drain([&](Receive& failed) { finish(failed, status, 0); });
 }
 
 void Inbox::close() noexcept {
   closed_ = true;
-  const auto all = [](const auto&) { return true; };
-  for (Receive* receive = posted_.take_all(all); receive != nullptr;) {
-    Receive& abandoned = *receive;
-    receive = abandoned.next;
+  posted_.drain([this](Receive& abandoned) {
     abandoned.transfer = nullptr;
     finish(abandoned, Status::ok, 0);
-  }
-  for (Message* message = unexpected_.take_all(all); message != nullptr;) {
-    Message& unwanted = *message;
-    message = unwanted.next;
-    drop(unwanted);
-  }
+  });
+  unexpected_.drain([this](Message& unwanted) { drop(unwanted); });
   for (Message* const message : arriving_) {
     if (message->receive == nullptr) continue;
     message->receive->transfer = nullptr;

@@ -451,13 +451,9 @@ void UcxEndpoint::close_connections(const Deadline& deadline) noexcept {
       params.op_attr_mask = UCP_OP_ATTR_FIELD_FLAGS;
       params.flags = UCP_EP_CLOSE_FLAG_FORCE;
     }
-    void* const request = api().ucp_ep_close_nbx(peer->ep, &params);
-    if (UCS_PTR_IS_PTR(request)) closing.push_back(request);
+    closing.push_back(api().ucp_ep_close_nbx(peer->ep, &params));
   }
-  for (void* const request : closing) {
-    await(request, deadline);
-    api().ucp_request_free(request);
-  }
+  for (void* const request : closing) await_and_free(request, deadline);
 }
 
 /// Receives, and throws away, messages without a posted receive. UCX would warn about messages that are left, and their
@@ -466,17 +462,16 @@ void UcxEndpoint::discard_unexpected(const Deadline& deadline) noexcept {
   ucp_tag_recv_info_t info{};
   while (ucp_recv_desc* const message = api().ucp_tag_probe_nb(worker_, 0, 0, 1, &info)) {
     const ucp_request_param_t params{};
-    void* const request = api().ucp_tag_msg_recv_nbx(worker_, nullptr, 0, message, &params);
-    if (!UCS_PTR_IS_PTR(request)) continue;
-    await(request, deadline);
-    api().ucp_request_free(request);
+    await_and_free(api().ucp_tag_msg_recv_nbx(worker_, nullptr, 0, message, &params), deadline);
   }
 }
 
-void UcxEndpoint::await(void* request, const Deadline& deadline) noexcept {
+void UcxEndpoint::await_and_free(void* request, const Deadline& deadline) noexcept {
+  if (!UCS_PTR_IS_PTR(request)) return;
   while (api().ucp_request_check_status(request) == UCS_INPROGRESS && !deadline.expired()) {
     if (api().ucp_worker_progress(worker_) == 0) ::sched_yield();
   }
+  api().ucp_request_free(request);
 }
 
 /// Ends the receives that copy from another rank's memory, in the middle of which UCX 1.13 cannot destroy the worker.
@@ -507,11 +502,7 @@ void UcxEndpoint::drop_connections(const Deadline& deadline) noexcept {
     if (peer == nullptr || !peer->watched || is_stuck(*peer)) continue;
     closing.push_back(api().ucp_ep_close_nbx(peer->ep, &params));
   }
-  for (void* const request : closing) {
-    if (!UCS_PTR_IS_PTR(request)) continue;
-    await(request, deadline);
-    api().ucp_request_free(request);
-  }
+  for (void* const request : closing) await_and_free(request, deadline);
   while (!closing.empty() && api().ucp_worker_progress(worker_) != 0 && !deadline.expired()) {
   }
 }

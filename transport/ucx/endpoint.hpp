@@ -77,7 +77,7 @@ class UcxEndpoint final : public Endpoint {
   void discard_unexpected(const Deadline& deadline) noexcept;
   void end_copies(const Deadline& deadline) noexcept;
   void drop_connections(const Deadline& deadline) noexcept;
-  void await(void* request, const Deadline& deadline) noexcept;
+  void await_and_free(void* request, const Deadline& deadline) noexcept;
 
   int rank_;
   Settings settings_{};

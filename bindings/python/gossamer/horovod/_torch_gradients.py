@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import torch
 
 from .._checks.call_order import first_disagreement
-from .._checks.replicas import EVERY_STEPS, difference, real, torch_checksums
+from .._checks.replicas import EVERY_STEPS, checksum_of, difference, real, torch_checksums
 from .._core.arrays import View
 from .._core.errors import refuse
 from .._core.requests import Request
@@ -19,7 +19,7 @@ from .._torch.buckets import real_form
 from .._torch.small import reduce_together
 from .._torch.states import tensor_room
 from .._training.tensors import SMALL, Tensors
-from ._job import TIMEOUT, ProcessSet
+from ._job import TIMEOUT, ProcessSet, Sum
 from ._torch_sparse import reduce_sparse, without_entries
 
 _instances: weakref.WeakSet[Gradients] = weakref.WeakSet()
@@ -74,12 +74,21 @@ class Gradients(Tensors):
     def _room(self, size: int) -> torch.Tensor:
         return tensor_room(size)
 
-    def _exchange(self) -> None:
-        """Replaces the gradients by their means. A missing gradient counts as zeros, since other ranks may have one."""
+    def _exchange(self, is_repeated: bool = False) -> None:
+        """Replaces the gradients by their means. A missing gradient counts as zeros, since other ranks may have one.
+        is_repeated: whether this rank has made no backward pass since it has exchanged the gradients of this step."""
         if self.comm.size == 1:
             return
         trained = self._trained()
-        notes = self._meet(trained)
+        notes = self._meet(trained, is_repeated)
+        repeated = {note["repeated"] for note in notes}
+        if None not in repeated and len(repeated) == 1:  # All ranks still have the result.
+            return
+        if None not in repeated and self._settings.op == Sum:
+            refuse(
+                "step() would sum the gradients a second time under op=hvd.Sum: after optimizer.synchronize() call it "
+                "within optimizer.skip_synchronize()"
+            )
         self._register(trained)
         sparse = self._sparse_among(trained, notes)
         dense = [parameter for parameter in trained if parameter not in sparse]
@@ -121,7 +130,7 @@ class Gradients(Tensors):
         held = {parameter for group in self._optimizer.param_groups for parameter in group["params"]}
         return [parameter for parameter in self._names if parameter in held or not parameter.requires_grad]
 
-    def _meet(self, trained: Sequence[Any]) -> list[Any]:
+    def _meet(self, trained: Sequence[Any], is_repeated: bool) -> list[Any]:
         """The step is matched like the script's other calls, so that a rank in another call is an error at once.
         Returns what the ranks say of their gradients. If this fails, the step has not begun."""
         forms = [f"'{self._names[each]}' of {list(each.shape)} {each.dtype}" for each in trained]
@@ -131,6 +140,7 @@ class Gradients(Tensors):
             "changed": [self._names[each] for each, sent in self._sent.items() if sent.is_outdated_by(each.grad)],
             "missing": [name for name, gradient in local if gradient is None],
             "sparse": {name: each.sparse_dim() for name, each in local if each is not None and each.is_sparse},
+            "repeated": checksum_of(_dense(each) for _, each in local if each is not None) if is_repeated else None,
             "checksums": {self._names[each]: torch_checksums([each]) for each in self._compared()},
         }
         notes = self._process_set._meet(self._call, note)

@@ -12,7 +12,6 @@ from typing import Any, Optional
 import torch
 
 from .._core.errors import refuse
-from .._core.news import warn_for_job
 from ._compression import codec_of
 from ._job import Average, ProcessSet, Sum, global_process_set
 from ._torch_gradients import Gradients, Settings
@@ -55,16 +54,10 @@ class _Steps(Gradients):
         return arguments[:1], {**named, "closure": torch.compiler.disable(averaged)}
 
     def _prepare_step(self) -> None:
-        if self._are_averaged and not self._skips:
-            warn_for_job(
-                self.comm,
-                "optimizer.step() called without optimizer.skip_synchronize() context after optimizer.synchronize(): "
-                "the gradients are averaged twice",
-            )
         if self._skips and not self._are_averaged:
             refuse("skip_synchronize() is for a step after optimizer.synchronize(), which has not been called")
         if not self._skips:
-            self._exchange()
+            self._exchange(is_repeated=self._are_averaged)
         self._are_averaged = False
 
 

@@ -380,18 +380,32 @@ class Optimizer(unittest.TestCase):
             with self.assertRaisesRegex(ValueError, words):
                 step(model, self.make(model))
 
-    def test_a_gan_that_synchronizes_its_discriminator_is_not_warned(self):
+    def test_a_gan_may_synchronize_its_discriminator(self):
         torch.manual_seed(0)
         generator, discriminator = nn.Linear(4, 4), nn.Linear(4, 1)
         first, second = self.make(generator), self.make(discriminator)
-        with warnings.catch_warnings():
-            warnings.filterwarnings("error", ".*averaged twice")
-            for optimizer in first, second:
-                optimizer.zero_grad()
-                discriminator(generator(values(RANK, (4,)))).sum().backward()
-                optimizer.step()
-                second.synchronize()
+        for optimizer in first, second:
+            optimizer.zero_grad()
+            discriminator(generator(values(RANK, (4,)))).sum().backward()
+            optimizer.step()
+            second.synchronize()
         self.assertTrue(same_on_all(discriminator.parameters()))
+
+    def test_a_step_after_synchronize_does_not_sum_again(self):
+        def step(op, factor):
+            weight = nn.Parameter(torch.zeros(5000))
+            optimizer = hvd.DistributedOptimizer(torch.optim.SGD([weight], lr=1), op=op)
+            self.addCleanup(optimizer.gossamer.close)
+            weight.sum().backward()
+            optimizer.synchronize()
+            weight.grad *= factor
+            optimizer.step()
+            return set(weight.tolist())
+
+        self.assertEqual(step(hvd.Sum, 2), {-2 * SIZE})
+        self.assertEqual(step(hvd.Average, 2 * RANK), {1 - SIZE})
+        with self.assertRaisesRegex(ValueError, "op=hvd.Sum.*skip_synchronize"):
+            step(hvd.Sum, RANK)
 
     def test_a_rank_with_fewer_batches_is_named_at_once(self):
         model = network()
@@ -514,8 +528,7 @@ class Optimizer(unittest.TestCase):
         with self.assertRaisesRegex(ValueError, "changed while it was averaged"):
             optimizer.step()
         optimizer.synchronize()
-        with self.assertWarnsRegex(UserWarning, "averaged twice"):
-            optimizer.step()
+        optimizer.step()
         loss_of(model, 0).backward()
         with self.assertRaisesRegex(AssertionError, "backward_passes_per_step=1"):
             loss_of(model, 0).backward()

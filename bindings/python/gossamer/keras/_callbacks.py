@@ -16,7 +16,7 @@ from .._checks.call_order import answer_all
 from .._checks.replicas import checksums_of, difference, gather_json
 from .._core.communicator import Comm
 from .._core.errors import refuse
-from .._core.news import tell_of_checkpoint, warn_for_job
+from .._core.news import tell_of_checkpoint
 from ._optimizer import State, is_averaged, optimizers_of, states_of
 
 
@@ -78,8 +78,8 @@ def _announce(states: Sequence[State], call: str) -> None:
 class SameStart(keras.callbacks.Callback):
     """All ranks begin `fit` with the weights and the optimiser's state of rank `root`.
 
-    The callback also refuses a `fit` that averages nothing, or whose ranks make different numbers of steps or epochs.
-    It warns if one of a model's several optimisers does not average, or if `fit` ends with different weights.
+    The callback also refuses a `fit` with an optimiser that averages nothing, or whose ranks make different numbers of
+    steps or epochs. If other callbacks leave the ranks with different weights, all end with those of rank `root`.
     """
 
     def __init__(self, root: int = 0) -> None:
@@ -97,7 +97,7 @@ class SameStart(keras.callbacks.Callback):
         self._plain_steps = {name: _steps_of(each) for name, each in self._plain.items()}
         _announce(self._states, "the beginning of fit")
         expect_same_steps(self._comm, self.params)
-        call_after_all_callbacks(self, self._warn_of_other_weights)
+        call_after_all_callbacks(self, self._end_alike)
         # Under TensorFlow the first batch builds a model that has no Input.
         self._is_unbuilt = any(gather_json(self._comm, not self.model.built or not self.model.weights))
         if self._is_unbuilt:
@@ -125,29 +125,23 @@ class SameStart(keras.callbacks.Callback):
 
     def on_epoch_end(self, epoch: int, logs: Any = None) -> None:
         for name, optimizer in self._plain.items():
-            if self._plain_steps.pop(name, None) not in (None, _steps_of(optimizer)):
-                warn_for_job(
-                    self._comm,
+            if self._plain_steps.pop(name, None) not in (None, _steps_of(optimizer)) and self._comm.size > 1:
+                refuse(
                     f"the model's optimiser '{name}' averages nothing, so each rank trains its variables alone: pass "
-                    "it through gossamer.keras.average or hvd.DistributedOptimizer, too",
+                    "it through gossamer.keras.average or hvd.DistributedOptimizer, too"
                 )
 
     def on_train_end(self, logs: Any = None) -> None:
         _announce(self._states, "the end of fit")
 
-    def _warn_of_other_weights(self) -> None:
+    def _end_alike(self) -> None:
         if not self._comm._handle:  # A callback has closed the state.
             return
         weights = [each for each in self.model.trainable_weights if 0 not in each.shape]
         arrays = [numpy.asarray(keras.ops.convert_to_numpy(each), "float32") for each in weights]
         mine = [float(each) for array in arrays for each in checksums_of(array, numpy, numpy.arange)]
-        found = difference([each.path for each in weights], gather_json(self._comm, mine))
-        if found:
-            warn_for_job(
-                self._comm,
-                f"at the end of fit {found}. Put MeanMetrics before EarlyStopping, so that all ranks restore the same "
-                "epoch, and load weights on all ranks",
-            )
+        if difference([each.path for each in weights], gather_json(self._comm, mine)):
+            broadcast_variables(self._comm, self.model.weights, self._root)
 
     def _tell_if_resumed(self) -> None:
         """An optimiser that has made steps, but has not averaged in this process, comes from a checkpoint."""

@@ -220,7 +220,7 @@ class Traps(Case):
         step = keras.callbacks.LambdaCallback(
             on_epoch_begin=lambda *_: model.critic_optimizer.apply([keras.ops.ones(())], [variable])
         )
-        with self.assertWarnsRegex(UserWarning, "'critic_optimizer' averages nothing"):
+        with self.assertRaisesRegex(ValueError, "'critic_optimizer' averages nothing"):
             fit(model, [SameStart(), step], count=16)
 
     def test_different_layers(self):
@@ -252,17 +252,17 @@ class Traps(Case):
         history = fit(self.averaged(), [SameStart(), Local(), MeanMetrics(), stop], epochs=5)
         self.assertEqual(history["score"], [5, 4.75, 4.5, 5])
 
-    def test_ranks_that_restore_different_epochs_are_warned(self):
+    def test_ranks_that_restore_different_epochs_end_with_the_weights_of_the_root(self):
         class Local(keras.callbacks.Callback):
             def on_epoch_end(self, epoch, logs=None):
                 logs["score"] = abs(epoch - RANK)
+                epochs.append(flat(self.model))
 
-        for means in [], [MeanMetrics()]:
+        for root in 0, 1:
+            model, epochs = self.averaged(), []
             best = keras.callbacks.EarlyStopping("score", mode="min", patience=9, restore_best_weights=True)
-            with warnings.catch_warnings(record=True) as caught:
-                warnings.simplefilter("always")
-                fit(self.averaged(), [SameStart(), Local(), *means, best], epochs=2)
-            self.assertEqual(sum("at the end of fit ranks [1]" in str(each.message) for each in caught), not means)
+            fit(model, [SameStart(root), Local(), best], epochs=2)
+            numpy.testing.assert_array_equal(flat(model), epochs[root])
 
     def test_averaged_twice(self):
         optimizer = self.averaged().optimizer

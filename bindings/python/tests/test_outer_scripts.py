@@ -216,9 +216,19 @@ class Masters(Case):
     def test_that_cannot_be_told_are_named(self):
         for way in "named", "Group":
             self.expect_error(Job(1, self.work, FlatMaster, way).results()[0], "FlatMaster", "master weights")
-        job = Job(2, self.work, FlatMaster, "found", 40)
-        self.results(job)
-        self.assertEqual([["master weights" in text for text in each.warnings] for each in job.ranks], [[True]] * 2)
+        for error in Job(2, self.work, FlatMaster, "found", 40).results():
+            self.expect_error(error, "master weights", "float32")
+
+    def test_are_only_suspected_beside_weights_of_float32(self):
+        def work(rank):
+            model = square()
+            with Outer(model, f"every=1 {PLAIN}") as outer:
+                for step in range(5):
+                    model.weight.data[:] = rank + step / 100
+                    outer.step()
+
+        self.results(job := Job(2, work))
+        self.assertEqual([["undoes" in text for text in each.warnings] for each in job.ranks], [[True]] * 2)
 
 
 class SeveralOptimisers(Case):
@@ -396,10 +406,37 @@ class Checkpoints(Case):
                 outer.load_state_dict(state)
                 outer.step()
 
-        for loads in True, False:
-            self.results(job := Job(3, work, loads))
-            for rank in job.ranks:
-                self.assertEqual(["has other weights" in each for each in rank.warnings], [True] * (not loads))
+        self.results(Job(3, work, True))
+        for error in Job(3, work, False).results():
+            self.expect_error(error, "has other weights")
+
+    def test_need_a_reset_to_go_on_from_other_weights(self):
+        def work(rank, way, resets):
+            def together():
+                config = "every=2 outer=nesterov"
+                return Group(model, sgd(model), f"{config} {MEMBERS}") if way == "Group" else Outer(model, config)
+
+            def train(steps, stop, move):
+                for _ in steps.steps(stop) if way == "Group" else range(steps.steps, stop):
+                    model.weight.data += move
+                    if way != "Group":
+                        steps.step()
+
+            model = square()
+            with together() as first:
+                train(first, 4, 1 + rank)
+                state = copy.deepcopy(first.state_dict())
+            model = square(-7)
+            with together() as second:
+                second.load_state_dict(state)
+                if resets:
+                    second.reset()
+                train(second, 12, 0)
+            return model.weight.detach()
+
+        for way in "Outer", "Group":
+            self.expect_error(Job(1, work, way, False).results()[0], "has other weights", "reset()")
+            self.expect_close(self.common(Job(1, work, way, True)), square(-7).weight.detach(), 0)
 
     def test_always_have_the_same_keys(self):
         def work(rank):

@@ -82,7 +82,6 @@ CHANGES = ["load", "load on one rank", "NaN", "unfreeze"]
 #: What a restart under outer steps may load by mistake, with the words of the warning.
 MISTAKES = {
     "moments of two ranks": "come from different ranks",
-    "no weights": "has other weights than when",
     "local layers of rank 0": "has the 'own' of rank 0",
 }
 ENDINGS = ["last step", "early stop", "restart", "restart from one rank", "newcomer"]
@@ -154,7 +153,9 @@ class Script:
     def mistakes(self):
         """Those of which the restarted job must warn."""
         shares_local = (self.way, self.ending, self.has_local) == ("Outer", "restart from one rank", True)
-        if shares_local and self.mistake != "no weights":
+        if self.mistake == "no weights":  # This mistake is refused.
+            return set()
+        if shares_local:
             return {self.mistake, "local layers of rank 0"} - {None}
         return {self.mistake} - {None}
 
@@ -475,6 +476,7 @@ class Scripts(unittest.TestCase):
     def test_the_usual_seeds_make_each_mistake(self):
         scripts = [each for each in map(Script.of, range(Scripts.seeds)) if not each.refusal()]
         self.assertEqual(set().union(*(each.mistakes() for each in scripts)), set(MISTAKES))
+        self.assertIn("no weights", [each.mistake for each in scripts])
 
     def check(self, script):
         arrival = Arrival(2 * script.every) if script.ending == "newcomer" and not script.refusal() else None
@@ -491,11 +493,13 @@ class Scripts(unittest.TestCase):
             saved = [checkpoint for *_, checkpoint in jobs[0]]
             job = Job(script.size, run, script, saved, None, self.device_of)
             jobs.append(job.results())
+        if script.mistake == "no weights":
+            for error in jobs[-1]:
+                self.assertIn("has other weights than when", str(error))
+            return None
         self.expect_no_errors(jobs[-1])
         said = " ".join(text for each in job.ranks for text in each.warnings)
         self.assertEqual({mistake for mistake, words in MISTAKES.items() if words in said}, script.mistakes(), said)
-        if script.mistake == "no weights":
-            return None
         models = [model for _, model, _ in jobs[-1]]
         for model in models[1:]:
             differing = [name for name, each in model.items() if bytes_of(each) != bytes_of(models[0][name])]

@@ -9,10 +9,17 @@ from typing import Any
 import torch
 
 from .._core.communicator import Comm
+from .._core.errors import refuse
 from .module_weights import ModuleWeights
 from .moments import mend_loaded_moments
 from .optimisers import parameters_of
 from .step_hook import StepHook
+
+OTHER_WEIGHTS = (
+    "has other weights than when the state of the outer steps was saved, and the outer momentum would take the "
+    "difference for training. Load the module from the same checkpoint. To go on from these weights without that "
+    "momentum, call reset() on all ranks after loading the state"
+)
 
 
 class FirstStep:
@@ -41,8 +48,8 @@ class FirstStep:
     def end(self) -> None:
         """Before a step is counted, and before a flush."""
         if self._hooks:
-            self.close()
             self._check_weights()
+            self.close()
 
     def close(self) -> None:
         while self._hooks:
@@ -62,21 +69,22 @@ class FirstStep:
         mend_loaded_moments(optimiser)
         # Before a load, PyTorch's get_state_dict makes the moments by a step with the learning rate 0.
         if any(group.get("lr") != 0 for group in optimiser.param_groups):
-            self._checked.add(id(optimiser))
             self._check_weights()
+            self._checked.add(id(optimiser))
 
     def _check_weights(self) -> None:
-        saved, self._weights.loaded_about = self._weights.loaded_about, {}
+        saved = self._weights.loaded_about
         if not self._has_weights_of(saved):
-            self._warn(
-                "has other weights than when the state of the outer steps was saved, and the outer momentum takes the "
-                "difference for training. Load the module from the same checkpoint, or leave that state out"
-            )
+            refuse(f"the module of rank {self._comm.rank} {OTHER_WEIGHTS}")
+        self._weights.loaded_about = {}
         is_foreign = "local_checksum" in saved and saved["rank"] != self._comm.rank and saved["steps"] > 0
         if is_foreign and saved["local_checksum"] == self._weights.local_checksum():
-            self._warn(
-                f"has the '{self._weights.trained_alone()[0]}' of rank {saved['rank']}, although local= names that "
-                "parameter. Let each rank save and load its own local layers"
+            warnings.warn(
+                f"gossamer: the module of rank {self._comm.rank} has the '{self._weights.trained_alone()[0]}' of rank "
+                f"{saved['rank']}, although local= names that parameter. Let each rank save and load its own local "
+                "layers",
+                RuntimeWarning,
+                stacklevel=2,
             )
 
     def _has_weights_of(self, saved: Mapping[str, Any]) -> bool:
@@ -85,6 +93,3 @@ class FirstStep:
             return True
         checksums = self._weights.checksum(), self._weights.snapshot_checksum()
         return any(saved["checksum"] in (each, self._before_start.get(each)) for each in checksums)
-
-    def _warn(self, text: str) -> None:
-        warnings.warn(f"gossamer: the module of rank {self._comm.rank} {text}", RuntimeWarning, stacklevel=2)

@@ -95,7 +95,14 @@ class MasterWeights:
             self._has_searched = True
             self._optimisers.add(each for each in self._optimisers.others() if self._masters_in(each))
         if self._undone == _MOST_UNDONE and not self._steps_in_place(written.parameter):
-            warnings.warn(f"gossamer: {self._complaint(next(iter(self._optimisers), None))}", RuntimeWarning, 3)
+            if _is_narrow(written.parameter):
+                refuse(self._complaint(next(iter(self._optimisers), None)))
+            # Wider weights need no masters, and steps that each reach a rank's own optimum look the same.
+            text = (
+                "gossamer: each step undoes the exchange before it, so the ranks learn nothing from each other. Take "
+                "an optimiser that changes the weights, instead of computing them from a copy of its own"
+            )
+            warnings.warn(text, RuntimeWarning, stacklevel=3)
 
     def _steps_in_place(self, parameter: torch.Tensor) -> bool:
         """Whether one of PyTorch's own optimisers trains the parameter itself. Near the optimum of unlike data its

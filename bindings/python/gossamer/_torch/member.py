@@ -21,6 +21,7 @@ from .._training import migrate
 from .._training.notes import Note
 from .._training.outer_steps import OuterSteps
 from .._training.progress import PROGRESS, KeptProgress, Progress
+from .first_step import OTHER_WEIGHTS
 from .gradients import Gradients
 from .master_weights import MasterWeights
 from .module_weights import ModuleWeights
@@ -171,14 +172,9 @@ class Member(abc.ABC):
         root = everybodys.index(max(everybodys))  # the first rank with the newest checkpoint
         newest, root_has_its_weights, _ = everybodys[root]
         resumes, all_resume = newest >= 0, all(theirs == newest >= 0 and whole for theirs, whole, _ in everybodys)
-        if not root_has_its_weights:
-            warn_for_job(
-                self.comm,
-                "gossamer: the module has other weights than when the Group's state was saved, and the outer momentum "
-                "takes the difference for training. Load the module from the same checkpoint",
-                RuntimeWarning,
-                stacklevel=3,
-            )
+        if not root_has_its_weights and self.rank >= 0:  # A newcomer gets the members' state anyway.
+            self._leave()
+            refuse(f"the module of rank {root} {OTHER_WEIGHTS}")
         if resumes and not all_resume:
             state = broadcast_state(self.comm, own_state, root)
             if saved_at != newest:

@@ -39,6 +39,8 @@ class OuterMember(Member):
 
     def reset(self) -> None:
         self._exchanges.reset()
+        if self._checkpoint is not None:  # Any weights now fit the loaded state.
+            self._checkpoint = self._checkpoint._replace(checksum=None)
 
     def state_dict(self) -> dict[str, Any]:
         save_moments_of_one_rank()

@@ -86,7 +86,8 @@ def drop_keras_maximum(loaded: dict[str, Any], name: str) -> None:
 def of_group(state: StateDict, comm: Comm, weights: ModuleWeights) -> StateDict:
     """A Group averaged the gradients of its local parameters, too, and had another checksum of its weights."""
     progress = {key: each for key, each in json_in(state[PROGRESS]).items() if key != "checksum"}
-    if ABOUT in state and json_in(state[ABOUT])["names"] != list(weights.parameters):
+    names = json_in(state[ABOUT])["names"] if ABOUT in state else list(weights.selection.trained())
+    if names != list(weights.parameters):
         progress.pop("weights", None)  # This checksum is of other parameters.
     local = [name for name in weights.trained_alone() if name in state]
     _warn_of_local(comm, local)

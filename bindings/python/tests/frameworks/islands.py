@@ -218,20 +218,21 @@ class Islands(unittest.TestCase):
             dist.barrier()
             shutil.rmtree(folder, ignore_errors=True)
 
-    def test_a_state_without_its_weights_is_named_but_not_weights_that_are_loaded_in_place(self):
+    def test_a_state_without_its_weights_is_refused_but_not_weights_that_are_loaded_in_place(self):
         for way in "FSDP2", "DDP":
             with Training(way) as training:
                 training.train(7)
                 weights, state = copy.deepcopy(training.net.state_dict()), training.outer.state_dict()
             for loads in False, True:
-                with warnings_of_gossamer() as said, Training(way) as training:
+                with Training(way) as training:
                     training.outer.load_state_dict(state)
                     get_state_dict(training.net, training.optimizer)  # makes a step with the learning rate 0
                     for name, each in training.net.state_dict().items() if loads else ():
                         each.copy_(weights[name])
-                    training.train(9)
-                exchanges = way == "FSDP2" or RANK % 2 == 0
-                self.assertEqual(["has other weights" in each for each in said], [True] * (exchanges and not loads))
+                    if loads:
+                        training.train(9)
+                    elif way == "FSDP2" or RANK % 2 == 0:  # the ranks that exchange
+                        self.assertRaisesRegex(ValueError, "has other weights", training.optimizer.step)
 
     def test_a_single_island_trains(self):
         mesh = init_device_mesh("cpu", (1, 4), mesh_dim_names=("islands", "gpus"))

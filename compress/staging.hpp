@@ -6,7 +6,6 @@
 
 #include "base/bytes.hpp"
 #include "base/dtype.hpp"
-#include "compress/kernels/half.hpp"
 #include "compress/kernels/kernels.hpp"
 
 /// Lossy codecs work on float32: tensors of other types pass through a float32 copy.

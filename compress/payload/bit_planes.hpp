@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <span>
 
-#include "base/bytes.hpp"
 #include "compress/payload/elias.hpp"
 
 /// Small integers as bit planes: each 64 values are `width` words of 64 bits, lowest bit first, of which bit j belongs

@@ -5,7 +5,6 @@
 #include <functional>
 
 #include "compress/kernels/kernels.hpp"
-#include "compress/kernels/selector_kernels.hpp"
 #include "compress/projection/count_sketch_kernels.hpp"
 
 namespace gossamer {

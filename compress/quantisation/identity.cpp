@@ -3,7 +3,6 @@
 #include "base/error.hpp"
 #include "compress/codec.hpp"
 #include "compress/cuda/kernels.hpp"
-#include "compress/kernels/half.hpp"
 #include "compress/kernels/kernels.hpp"
 
 namespace gossamer {

@@ -1,5 +1,4 @@
 #include <array>
-#include <cmath>
 
 #include "compress/codec.hpp"
 #include "compress/cuda/kernels.hpp"

@@ -1,6 +1,5 @@
 #include "compress/sparsification/topk_selector.hpp"
 
-#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cmath>

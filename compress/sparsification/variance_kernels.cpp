@@ -4,7 +4,6 @@
 // After foreach_target.h, which includes this file again for every instruction set.
 #include <hwy/highway.h>
 
-#include <algorithm>
 #include <cmath>
 #include <limits>
 

@@ -1,4 +1,3 @@
-#include <limits>
 
 #include "compress/codec.hpp"
 #include "lib/api/guard.hpp"

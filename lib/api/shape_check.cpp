@@ -1,5 +1,4 @@
 // Compares the shape of a binding's array with its tensor.
-#include <algorithm>
 
 #include "lib/api/guard.hpp"
 

@@ -1,6 +1,5 @@
 #include "lib/bootstrap/bootstrap.hpp"
 
-#include <string>
 #include <string_view>
 
 #include "base/number.hpp"

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <cerrno>
 #include <mutex>
 #include <string>
 

@@ -4,7 +4,6 @@
 #include <span>
 #include <vector>
 
-#include "base/sum_limits.hpp"
 #include "compress/codec.hpp"
 #include "lib/collectives/reducer.hpp"
 

@@ -1,6 +1,5 @@
 #include "lib/collectives/reducer.hpp"
 
-#include <algorithm>
 #include <limits>
 
 #include "base/error.hpp"

@@ -5,7 +5,6 @@
 #include <string>
 #include <vector>
 
-#include "base/bytes.hpp"
 #include "base/dtype.hpp"
 
 namespace gossamer {

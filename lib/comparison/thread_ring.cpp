@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <barrier>
-#include <cstring>
 #include <future>
 #include <map>
 #include <optional>

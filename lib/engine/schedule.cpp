@@ -4,7 +4,6 @@
 #include <tuple>
 #include <utility>
 
-#include "base/sum_limits.hpp"
 #include "lib/engine/call.hpp"
 
 namespace gossamer {

@@ -1,6 +1,5 @@
 #include "lib/host/shared_arrays.hpp"
 
-#include <cstdint>
 #include <iterator>
 #include <utility>
 

@@ -1,6 +1,5 @@
 #include "lib/plan/header_exchange.hpp"
 
-#include <algorithm>
 #include <map>
 #include <utility>
 

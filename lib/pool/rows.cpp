@@ -2,8 +2,6 @@
 
 #include <bit>
 
-#include "base/sum_limits.hpp"
-
 namespace gossamer {
 namespace {
 

@@ -1,7 +1,5 @@
 #include "lib/state/carried_residual.hpp"
 
-#include <algorithm>
-
 #include "compress/staging.hpp"
 
 namespace gossamer {

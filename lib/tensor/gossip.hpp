@@ -2,7 +2,6 @@
 
 #include <memory>
 #include <optional>
-#include <string>
 
 #include "lib/gossip/exchange.hpp"
 #include "lib/outer/model_exchange.hpp"

@@ -16,7 +16,6 @@
 #include "base/number.hpp"
 #include "base/text.hpp"
 #include "transport/transport.hpp"
-#include "transport/ucx/tls.hpp"
 
 namespace gossamer::ucx {
 namespace {

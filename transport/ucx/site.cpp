@@ -14,7 +14,6 @@
 #include "transport/ucx/c_defaults.hpp"
 #include "transport/ucx/devices.hpp"
 #include "transport/ucx/own_settings.hpp"
-#include "transport/ucx/tls.hpp"
 
 namespace gossamer {
 namespace {

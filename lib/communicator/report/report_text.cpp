@@ -1,6 +1,5 @@
 #include "lib/communicator/report/report_text.hpp"
 
-#include <algorithm>
 #include <cmath>
 
 #include "base/json.hpp"

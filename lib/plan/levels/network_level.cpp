@@ -1,6 +1,5 @@
 #include "lib/plan/levels/network_level.hpp"
 
-#include "base/sum_limits.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "lib/collectives/piggyback.hpp"
 #include "lib/device/program_stream.hpp"

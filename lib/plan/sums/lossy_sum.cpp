@@ -1,7 +1,6 @@
 #include "lib/plan/sums/lossy_sum.hpp"
 
 #include "compress/kernels/kernels.hpp"
-#include "compress/staging.hpp"
 
 namespace gossamer {
 

@@ -4,7 +4,6 @@
 #include <boost/nowide/utf/convert.hpp>
 #include <filesystem>
 #include <fstream>
-#include <string_view>
 
 #include "topology/graphs/readers/xml.hpp"
 

@@ -1,4 +1,3 @@
-#include <utility>
 
 #include "topology/graphs/readers/xml.hpp"
 

@@ -1,10 +1,10 @@
 #include <sched.h>
 
-#include <array>
 #include <memory>
 #include <vector>
 
 #include "base/blob.hpp"
+#include "base/free_list.hpp"
 #include "transport/inproc/directory.hpp"
 #include "transport/transport.hpp"
 
@@ -37,8 +37,6 @@ class InprocEndpoint final : public Endpoint {
   [[nodiscard]] std::string describe() const override;
 
  private:
-  static constexpr std::size_t kBlock = 64;
-
   Mailbox& peer_mailbox(int peer) const;
   Operation& new_operation(int peer, Transfer& transfer);
   void recycle(Operation& operation) noexcept;
@@ -48,19 +46,16 @@ class InprocEndpoint final : public Endpoint {
   std::shared_ptr<Mailbox> mailbox_;
   inproc::Address address_;
   std::vector<std::shared_ptr<Mailbox>> peers_;  ///< by rank; null when not connected
-  std::vector<std::unique_ptr<std::array<Operation, kBlock>>> blocks_;
-  Operation* unused_ = nullptr;
+  FreeList<Operation, 64> operations_;
   std::size_t in_use_ = 0;
 };
 
 InprocEndpoint::~InprocEndpoint() {
   inproc::retract(address_);
-  for (const auto& block : blocks_) {
-    for (Operation& operation : *block) {
-      if (operation.receiver == nullptr) continue;
-      operation.transfer = nullptr;
-      if (operation.receiver->withdraw(operation)) recycle(operation);
-    }
+  for (Operation& operation : operations_.all()) {
+    if (operation.receiver == nullptr) continue;
+    operation.transfer = nullptr;
+    if (operation.receiver->withdraw(operation)) recycle(operation);
   }
   mailbox_->close(rank_);
   // The operations left are matched: threads of other ranks are copying from or into this rank's buffers.
@@ -86,15 +81,7 @@ Mailbox& InprocEndpoint::peer_mailbox(int peer) const {
 }
 
 Operation& InprocEndpoint::new_operation(int peer, Transfer& transfer) {
-  if (unused_ == nullptr) {
-    blocks_.push_back(std::make_unique<std::array<Operation, kBlock>>());
-    for (Operation& operation : *blocks_.back()) {
-      operation.next = unused_;
-      unused_ = &operation;
-    }
-  }
-  Operation& operation = *unused_;
-  unused_ = operation.next;
+  Operation& operation = operations_.take();
   ++in_use_;
   operation.transfer = &transfer;
   operation.owner = mailbox_.get();
@@ -104,8 +91,7 @@ Operation& InprocEndpoint::new_operation(int peer, Transfer& transfer) {
 
 void InprocEndpoint::recycle(Operation& operation) noexcept {
   operation.receiver = nullptr;
-  operation.next = unused_;
-  unused_ = &operation;
+  operations_.give_back(operation);
   --in_use_;
 }
 

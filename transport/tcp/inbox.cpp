@@ -148,13 +148,13 @@ void Inbox::drop(Message& message) noexcept {
 
 void Inbox::finish(Receive& receive, Status status, std::size_t bytes) noexcept {
   Transfer* const transfer = receive.transfer;
-  receives_.give_back(receive);
+  receives_.give_back(receive = Receive{});
   --pending_;
   if (transfer != nullptr) settle_and_notify(*transfer, status, bytes);
 }
 
 void Inbox::recycle(Message& message) noexcept {
-  messages_.give_back(message);
+  messages_.give_back(message = Message{});
 }
 
 void Inbox::abandon(Receive& receive) noexcept {

@@ -50,8 +50,8 @@ class Inbox {
 
   int peer_;
   bool closed_ = false;
-  Pool<Receive> receives_;
-  Pool<Message> messages_;
+  FreeList<Receive> receives_;
+  FreeList<Message> messages_;
   MatchTable<Receive> posted_;
   MatchTable<Message> unexpected_;
   std::vector<Message*> arriving_;  ///< some of whose bytes are still to come

@@ -2,9 +2,9 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <memory>
 
+#include "base/free_list.hpp"
 #include "transport/transport.hpp"
 
 namespace gossamer::tcp {
@@ -67,28 +67,6 @@ struct Message {
   std::unique_ptr<std::byte[]> own;
   Message* previous = nullptr;
   Message* next = nullptr;
-};
-
-/// Objects that are used again, so that nothing is allocated once their number stops growing.
-template <typename Object>
-class Pool {
- public:
-  Object& take() {
-    if (unused_ == nullptr) return all_.emplace_back();
-    Object& object = *unused_;
-    unused_ = object.next;
-    object.next = nullptr;
-    return object;
-  }
-  void give_back(Object& object) noexcept {
-    object = Object{};
-    object.next = unused_;
-    unused_ = &object;
-  }
-
- private:
-  std::deque<Object> all_;
-  Object* unused_ = nullptr;
 };
 
 inline void begin(Transfer& transfer, int peer, Operation& operation) noexcept {

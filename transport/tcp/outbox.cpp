@@ -53,7 +53,7 @@ void Outbox::finish(Send& send, Status status) noexcept {
   Transfer* const transfer = send.transfer;
   const bool posted = send.posted;
   const std::size_t size = status == Status::ok ? send.size : 0;
-  pool_.give_back(send);
+  pool_.give_back(send = Send{});
   if (transfer == nullptr) return;
   if (posted) {
     settle_and_notify(*transfer, status, size);

@@ -36,7 +36,7 @@ class Outbox {
   void finish(Send& send, Status status) noexcept;
 
   int peer_;
-  Pool<Send> pool_;
+  FreeList<Send> pool_;
   Send* first_ = nullptr;
   Send* last_ = nullptr;
   Send* next_ = nullptr;  ///< the first of which bytes are left to take

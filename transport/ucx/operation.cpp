@@ -11,22 +11,12 @@ std::byte* own_memory(Operation& operation, std::size_t bytes) {
 }
 
 Operation& OperationPool::take() {
-  if (unused_ == nullptr) {
-    blocks_.push_back(std::make_unique<std::array<Operation, kBlock>>());
-    for (Operation& operation : *blocks_.back()) give_back(operation);
-  }
-  Operation& operation = *unused_;
-  unused_ = operation.next;
+  Operation& operation = all_.take();
   operation.previous = nullptr;
   operation.next = in_use_;
   if (in_use_ != nullptr) in_use_->previous = &operation;
   in_use_ = &operation;
   return operation;
-}
-
-void OperationPool::give_back(Operation& operation) noexcept {
-  operation.next = unused_;
-  unused_ = &operation;
 }
 
 void OperationPool::unlink(Operation& operation) noexcept {

@@ -1,10 +1,9 @@
 #pragma once
 
-#include <array>
 #include <cstddef>
 #include <memory>
-#include <vector>
 
+#include "base/free_list.hpp"
 #include "transport/transport.hpp"
 
 namespace gossamer::ucx {
@@ -30,7 +29,7 @@ struct Operation {
 /// Memory of the operation's own, of at least `bytes`.
 std::byte* own_memory(Operation& operation, std::size_t bytes);
 
-/// Operations in blocks that are never freed, so that nothing is allocated once the number in flight stops growing.
+/// The operations of an endpoint: those in use, the completed ones, and the unused ones.
 class OperationPool {
  public:
   /// An unused operation, which joins the list of those in use.
@@ -38,7 +37,7 @@ class OperationPool {
   /// Takes back an operation that take() gave and that did not go through complete().
   void release(Operation& operation) noexcept;
   /// Takes back an operation that take_completed() gave.
-  void give_back(Operation& operation) noexcept;
+  void give_back(Operation& operation) noexcept { all_.give_back(operation); }
   /// The first operation in use; `next` leads to the others.
   [[nodiscard]] Operation* in_use() const noexcept { return in_use_; }
 
@@ -51,10 +50,7 @@ class OperationPool {
  private:
   void unlink(Operation& operation) noexcept;
 
-  static constexpr std::size_t kBlock = 64;
-
-  std::vector<std::unique_ptr<std::array<Operation, kBlock>>> blocks_;
-  Operation* unused_ = nullptr;
+  FreeList<Operation, 64> all_;
   Operation* in_use_ = nullptr;
   Operation* first_completed_ = nullptr;
   Operation* last_completed_ = nullptr;

@@ -78,10 +78,6 @@ std::vector<std::size_t> disconnected_vertices(const GossipGraph& graph) {
   return apart;
 }
 
-bool is_connected(const Topology& topology) {
-  return disconnected_vertices(arcs_of(topology)).empty();
-}
-
 int diameter_of(const Topology& topology) {
   const Successors successors(arcs_of(topology), &Arc::from, &Arc::to);
   int longest = 0;

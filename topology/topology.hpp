@@ -62,7 +62,7 @@ struct Neighbourhood {
 
 /// What a topology depends on besides its spec and the places of its ranks.
 struct GraphChoice {
-  std::string_view weights = "auto";  ///< a rule of weight_rules()
+  std::string_view weights = "auto";  ///< see check_weight_rule()
   std::uint64_t seed = 0;             ///< of random graphs
   const Links* links = nullptr;       ///< between the ranks, equal on all ranks; null: Links::assumed(places)
   /// The user has named no topology, and the spec is `ring`. Then all-reduces between many hosts take another product.
@@ -207,8 +207,6 @@ class Topology {
   bool is_reordered_by_numa_ = false;
 };
 
-/// Returns whether, over enough rounds, the values of every rank reach every other rank.
-[[nodiscard]] bool is_connected(const Topology& topology);
 /// Returns the edges of the longest shortest path between two ranks, in the graph that has the edges of all rounds.
 [[nodiscard]] int diameter_of(const Topology& topology);
 /// Writes the gossip graph in Graphviz's language, one cluster per host, which the topology `file` reads. If there are

@@ -61,10 +61,6 @@ void make_lazy(MixingRound& round) {
 
 }  // namespace
 
-std::span<const std::string_view> weight_rules() noexcept {
-  return kRules;
-}
-
 void check_weight_rule(std::string_view rule) {
   if (std::find(kRules.begin(), kRules.end(), rule) == kRules.end()) refuse_unknown("weights", rule, kRules);
 }

@@ -1,13 +1,13 @@
 #pragma once
 
-#include <span>
 #include <string_view>
 
 #include "topology/gossip_graph.hpp"
 
 namespace gossamer {
 
-/// Names of the rules that turn a graph into a mixing matrix. d_i is the degree of vertex i without its loop:
+/// Throws `argument` unless `rule` is one of the rules that turn a graph into a mixing matrix. d_i is the degree of
+/// vertex i without its loop:
 ///
 ///   auto         given if the graph has weights; metropolis if undirected; uniform if directed and all degrees are
 ///                equal; otherwise out-uniform
@@ -19,9 +19,6 @@ namespace gossamer {
 ///                Xiao, Boyd, Systems & Control Letters 53, 2004
 ///   lazy         (I + W) / 2, where W is the matrix of auto: if symmetric, it has no negative eigenvalue
 ///   given        the weights that come with the graph
-std::span<const std::string_view> weight_rules() noexcept;
-
-/// Throws `argument` for any other name.
 void check_weight_rule(std::string_view rule);
 
 /// Refuses the rule `given` for a graph without weights.

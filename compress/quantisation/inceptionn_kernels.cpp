@@ -33,7 +33,6 @@ HWY_INLINE Progress add_vectors(const Encoded&, const Rule&, float, std::span<fl
 #else
 using F32 = hn::CappedTag<float, 16>;
 using U32 = hn::RebindToUnsigned<F32>;
-using U8 = hn::Rebind<std::uint8_t, F32>;
 using Four = hn::FixedTag<std::uint8_t, 16>;
 using kernels::HWY_NAMESPACE::kPrefetchFloats;
 using kernels::HWY_NAMESPACE::look_at;

@@ -22,7 +22,6 @@ class SampledQuantileSelection final : public Selection {
     above_ = quantile == 0 ? 0 : quantile - 1;
   }
   void pick(Chunk chunk, SparseVector& out) override { pick_above(chunk.floats(), above_, 0, out); }
-  void reset() override { above_ = 0; }
 
  private:
   double ratio_;

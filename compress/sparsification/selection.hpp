@@ -24,8 +24,8 @@ class Selection {
   /// Appends the kept entries of `chunk`, a part of the surveyed values; indices count from the start of the chunk.
   /// Depends on nothing but its arguments and survey().
   virtual void pick(Chunk chunk, SparseVector& out) = 0;
-  /// Back to the state of a new object.
-  virtual void reset() = 0;
+  /// Forgets all that a later survey() would not replace.
+  virtual void reset() {}
 };
 
 /// How ratio · count is rounded to a number of values, which is at least one: down for whole tensors, to nearest for

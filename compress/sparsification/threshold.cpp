@@ -18,7 +18,6 @@ class ThresholdSelection final : public Selection {
     bound_ = key_of(static_cast<float>(threshold_ * static_cast<double>(context.input_scale)));
   }
   void pick(Chunk chunk, SparseVector& out) override { pick_above(chunk.floats(), bound_, 0, out); }
-  void reset() override { bound_ = 0; }
 
  private:
   double threshold_;

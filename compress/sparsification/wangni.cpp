@@ -33,7 +33,6 @@ class ProportionalSelection final : public Selection {
     threshold_ = std::isinf(bound) ? 0 : bound;
   }
   void pick(Chunk chunk, SparseVector& out) override { append_proportional(chunk, threshold_, own_, out); }
-  void reset() override { threshold_ = 0; }
 
  private:
   double ratio_;

@@ -9,6 +9,7 @@
 #include <variant>
 #include <vector>
 
+#include "topology/gossip_graph.hpp"
 #include "topology/topology.hpp"
 
 namespace gossamer::test {
@@ -109,6 +110,19 @@ inline double second_modulus(Matrix matrix) {
     matrix = square(matrix);
   }
   return std::exp(log_radius);
+}
+
+/// Returns whether, over enough rounds, the values of every rank reach every other rank.
+inline bool is_connected(const Topology& topology) {
+  GossipGraph graph{.size = static_cast<std::size_t>(topology.size()), .rounds = {{}}, .directed = true};
+  for (std::size_t rank = 0; rank < graph.size; ++rank) {
+    for (std::uint64_t round = 0; round < topology.period(); ++round) {
+      for (const Edge& edge : topology.at(static_cast<int>(rank), round).out) {
+        graph.rounds[0].arcs.push_back({rank, static_cast<std::size_t>(edge.rank)});
+      }
+    }
+  }
+  return disconnected_vertices(graph).empty();
 }
 
 }  // namespace gossamer::test

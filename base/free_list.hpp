@@ -14,7 +14,9 @@ class FreeList {
     if (unused_ == nullptr) {
       for (int i = 0; i < kGrowth; ++i) give_back(all_.emplace_back());
     }
-    return *std::exchange(unused_, std::exchange(unused_->next, nullptr));
+    Object& object = *unused_;
+    unused_ = std::exchange(object.next, nullptr);
+    return object;
   }
   /// The object keeps its other fields.
   void give_back(Object& object) noexcept { object.next = std::exchange(unused_, &object); }

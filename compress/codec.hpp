@@ -87,7 +87,7 @@ class Codec : public TensorCodec {
   /// Upper bound on the bytes of encode() (and merge(), finish()) for `count` values.
   [[nodiscard]] virtual std::size_t max_payload(std::size_t count) const noexcept = 0;
   /// Bytes that a payload of `count` values usually has. Used only to choose the size of segments.
-  [[nodiscard]] virtual std::size_t typical_payload(std::size_t count) const noexcept = 0;
+  [[nodiscard]] virtual std::size_t typical_payload(std::size_t count) const noexcept { return max_payload(count); }
   /// Whether begin() reads the values. If not, the caller may fill them in chunk by chunk, just before each encode().
   [[nodiscard]] virtual bool surveys() const noexcept = 0;
   /// Once per call, before any encode(): statistics over this rank's whole tensor (threshold, norm).

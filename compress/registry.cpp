@@ -97,10 +97,10 @@ std::vector<std::string_view> reductions(const CodecEntry& entry) {
   return names;
 }
 
-/// The value of reduce=, checked.
 // Order of memory: this count publishes nothing. Who sees it change looks the codec up under the mutex.
 std::atomic<std::uint64_t> additions = 0;
 
+/// The value of reduce=, checked.
 std::string reduction_of(const CodecEntry& entry, const Options& options) {
   std::string value = options.text("reduce");
   const std::vector<std::string_view> known = reductions(entry);

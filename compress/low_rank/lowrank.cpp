@@ -41,7 +41,6 @@ class LowRank final : public Codec {
     const low_rank::Sides block{count / grain(), sides_.cols};
     return kHeader + low_rank::block_bytes(block, rank_or_never()) + count % grain() * sizeof(float);
   }
-  [[nodiscard]] std::size_t typical_payload(std::size_t count) const noexcept override { return max_payload(count); }
   [[nodiscard]] bool surveys() const noexcept override { return false; }
   void begin(Chunk, const StepContext& context) override {
     shared_ = context.shared;

@@ -26,9 +26,7 @@ class SparseVector {
   }
   /// Memory for `count` entries beyond size(), to be written at end_indices() and end_values() and then added().
   void make_room(std::size_t count) {
-    if (size_ + count <= indices_.size()) return;
-    indices_.resize(2 * (size_ + count));
-    values_.resize(indices_.size());
+    if (size_ + count > indices_.size()) reserve(2 * (size_ + count));
   }
   [[nodiscard]] std::uint32_t* end_indices() noexcept { return indices_.data() + size_; }
   [[nodiscard]] float* end_values() noexcept { return values_.data() + size_; }

@@ -15,7 +15,6 @@ class Identity final : public InPlaceCodec {
   [[nodiscard]] std::string_view name() const noexcept override { return "identity.1"; }
 
   [[nodiscard]] std::size_t max_payload(std::size_t count) const noexcept override { return count * size_of(type_); }
-  [[nodiscard]] std::size_t typical_payload(std::size_t count) const noexcept override { return max_payload(count); }
   [[nodiscard]] std::optional<cuda::Format> device_format() const noexcept override {
     return type_ == DType::float32 ? std::optional(cuda::Format::float32) : std::nullopt;
   }

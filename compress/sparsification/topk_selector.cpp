@@ -1,7 +1,6 @@
 #include "compress/sparsification/topk_selector.hpp"
 
 #include <array>
-#include <atomic>
 #include <cmath>
 #include <limits>
 
@@ -138,11 +137,9 @@ bool TopKSelector::pick_in_pieces(const Sums& sums, std::uint32_t above, std::si
   const std::size_t most_of_piece = std::min(4 * most / pieces, kPiece);
   if (parts_.size() < pieces) parts_.resize(pieces);
   for (SparseVector& part : parts_) part.reserve(most_of_piece + kBlock + kernels::kStoreSlack);
-  // Order of memory: share_work() puts all stores to this flag and to parts_ before its return.
-  std::atomic<bool> complete{true};
-  in_pieces(sums.values.size(), kPiece, [&](std::size_t first, std::size_t size) {
+  const bool complete = all_pieces(sums.values.size(), kPiece, [&](std::size_t first, std::size_t size) {
     const Sums own{sums.values.subspan(first, size), sums.added.subspan(first, size), first};
-    if (!pick(own, above, most_of_piece, parts_[first / kPiece])) complete = false;
+    return pick(own, above, most_of_piece, parts_[first / kPiece]);
   });
   picked.clear();
   for (std::size_t i = 0; i < pieces && complete; ++i) {

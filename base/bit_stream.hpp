@@ -64,7 +64,6 @@ class BitReader {
     return word >> (position_ % 8);
   }
   void skip(unsigned bits) noexcept { position_ += bits; }
-  [[nodiscard]] std::size_t position() const noexcept { return position_; }
   [[nodiscard]] bool overran() const noexcept { return position_ > 8 * in_.size(); }
   /// Throws `corrupt` unless exactly the last byte has been reached.
   void expect_end() const {

@@ -9,7 +9,6 @@
 #include "base/host_name.hpp"
 #include "base/number.hpp"
 #include "base/philox.hpp"
-#include "net/socket.hpp"
 
 namespace gossamer {
 namespace {

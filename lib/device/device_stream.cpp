@@ -7,8 +7,6 @@
 #include <mutex>
 #include <utility>
 
-#include "base/error.hpp"
-
 namespace gossamer {
 namespace {
 

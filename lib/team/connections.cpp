@@ -10,7 +10,6 @@
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/speakers.hpp"
 #include "lib/collectives/record_merge.hpp"
-#include "lib/engine/schedule.hpp"
 #include "lib/membership/group/node_listener.hpp"
 #include "lib/team/greeting.hpp"
 #include "lib/team/network_endpoints.hpp"

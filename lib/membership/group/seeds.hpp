@@ -33,7 +33,6 @@ class Seeds {
   };
   /// Reads the file, and may block in the name service.
   [[nodiscard]] Found look_up() const;
-  [[nodiscard]] std::vector<std::vector<SocketAddress>> addresses() const { return look_up().addresses; }
   /// Whether the user has listed the places. Else they are in a file that members rewrite.
   [[nodiscard]] bool is_fixed() const noexcept { return is_fixed_; }
   /// Whether meet= is set.

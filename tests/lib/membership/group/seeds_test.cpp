@@ -38,7 +38,7 @@ using Places = std::set<std::string>;
 
 Places places_of(const std::string& meet) {
   Places all;
-  for (const auto& place : Seeds(meet, 1).addresses()) all.insert(place.front().text());
+  for (const auto& place : Seeds(meet, 1).look_up().addresses) all.insert(place.front().text());
   return all;
 }
 
@@ -97,7 +97,8 @@ TEST_CASE("members leave the port of the rendezvous to rank 0") {
   const test::ReservedPort port(Seeds::kPorts);
   const Seeds seeds(sentence("127.0.0.1:", port.number()), 1, 0, port);
   CHECK(seeds.listen().number() != port);
-  for (const auto& place : seeds.addresses()) CHECK(place.front().text() != sentence("127.0.0.1:", port.number()));
+  for (const auto& place : seeds.look_up().addresses)
+    CHECK(place.front().text() != sentence("127.0.0.1:", port.number()));
 }
 
 TEST_CASE("an errand that is held up holds up nobody, and only the last of those that wait for it runs") {

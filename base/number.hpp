@@ -13,14 +13,14 @@ namespace gossamer {
 
 /// Reads a number such as "12", "-0.5" or "1e-3" that fills all of `text`. Before it may be blanks and a plus sign,
 /// which printf writes for a field's width and for the flag +. Returns nothing for any other text, for Inf and NaN, and
-/// for numbers beyond the range of `Number`.
+/// for numbers beyond the range of `Number`. A `format`, if any, is that of std::from_chars.
 template <typename Number>
-std::optional<Number> parse_number(std::string_view text) {
+std::optional<Number> parse_number(std::string_view text, auto... format) {
   while (text.starts_with(' ')) text.remove_prefix(1);
   if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
   Number number{};
   const char* const last = text.data() + text.size();
-  const auto [end, error] = std::from_chars(text.data(), last, number);
+  const auto [end, error] = std::from_chars(text.data(), last, number, format...);
   if (error != std::errc() || end != last || !std::isfinite(static_cast<double>(number))) return std::nullopt;
   return number;
 }

@@ -69,24 +69,9 @@ std::optional<double> factor_of_unit(std::string_view unit, Quantity kind) {
 
 std::optional<double> parse_real(std::string_view text) {
   if (!text.starts_with("0x")) return parse_number<double>(text);
-  const std::size_t power = std::min(text.find('p'), text.size());
-  const auto exponent = parse_number<int>(power < text.size() ? text.substr(power + 1) : "0");
-  double mantissa = 0;
-  int places = 0;  // after the point
-  bool has_point = false;
-  for (const char letter : text.substr(2, power - 2)) {
-    const std::size_t digit = std::string_view("0123456789abcdef").find(letter);
-    if (letter == '.' && !has_point) {
-      has_point = true;
-    } else if (digit == std::string_view::npos) {
-      return std::nullopt;
-    } else {
-      mantissa = 16 * mantissa + static_cast<double>(digit);
-      places += has_point ? 1 : 0;
-    }
-  }
-  if (!exponent || power == 2) return std::nullopt;
-  return std::ldexp(mantissa, *exponent - 4 * places);
+  text.remove_prefix(2);
+  const bool is_plain = text.find_first_of("+- ") != 0 && text.find_first_of("ABCDEFP") == std::string_view::npos;
+  return is_plain ? parse_number<double>(text, std::chars_format::hex) : std::nullopt;
 }
 
 std::optional<double> parse_quantity(std::string_view text, Quantity kind, std::string_view unit) {

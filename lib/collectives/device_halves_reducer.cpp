@@ -16,13 +16,13 @@ class DeviceHalvesReducer final : public Reducer {
         dtype_(dtype),
         stream_(work.place),
         incoming_(longest * kBytes, work.place),
-        flag_(sizeof(std::uint32_t), work.place),
+        not_finite_(sizeof(std::uint32_t), work.place),
         work_(work.engine, stream_, work.clock) {}
 
   void begin(const Operands& operands) override {
     operands_ = operands;
     finished_.reset();
-    not_finite() = 0;
+    not_finite_.flag() = 0;
     finite_ = true;
   }
   Bytes partial_sum(Chunk chunk, bool fresh, MutableBytes slot) override { return pass(chunk, fresh, {}, slot); }
@@ -36,13 +36,13 @@ class DeviceHalvesReducer final : public Reducer {
   }
   Bytes finish(Chunk chunk, bool fresh, MutableBytes slot) override {
     finished_ = chunk;
-    add(chunk, fresh, {}, &not_finite());
+    add(chunk, fresh, {}, &not_finite_.flag());
     return to_host(chunk, slot);
   }
   /// Marks a sum that is not finite, in the payload and in the tensor.
   Bytes checked(Bytes payload) override {
     const std::optional<Chunk> finished = std::exchange(finished_, std::nullopt);
-    if (!finished || std::exchange(not_finite(), 0) == 0 || !operands_.check_finite) return payload;
+    if (!finished || std::exchange(not_finite_.flag(), 0) == 0 || !operands_.check_finite) return payload;
     finite_ = false;
     codec_.mark_nonfinite(in(payload));
     stream_.copy(halves(*finished).data, payload.data(), kBytes);
@@ -63,9 +63,6 @@ class DeviceHalvesReducer final : public Reducer {
   static constexpr std::size_t kBytes = sizeof(std::uint16_t);
 
   static Chunk in(Bytes payload) noexcept { return {const_cast<std::byte*>(payload.data()), payload.size() / kBytes}; }
-  [[nodiscard]] std::uint32_t& not_finite() const noexcept {
-    return *reinterpret_cast<std::uint32_t*>(flag_.bytes().data());
-  }
   [[nodiscard]] cuda::Halves halves(Chunk chunk) const noexcept {
     return device_halves(dtype_, operands_.data + chunk.offset * kBytes, chunk.count);
   }
@@ -96,7 +93,7 @@ class DeviceHalvesReducer final : public Reducer {
   DType dtype_;
   DeviceStream stream_;
   DeviceBuffer incoming_;
-  PinnedBuffer flag_;              // A kernel sets not_finite() to 1.
+  PinnedBuffer not_finite_;        // A kernel sets it to 1.
   bool finite_ = true;             // The sums of all finished chunks are finite.
   std::optional<Chunk> finished_;  // checked() gets the payload of this chunk next.
   Operands operands_;

@@ -91,14 +91,11 @@ class DigitReducer final : public DeviceMergeReducer {
 
   void begin(const Operands& operands) override {
     MergeReducer::begin(operands);
-    not_finite() = 0;
+    not_finite_.flag() = 0;
   }
-  [[nodiscard]] bool finite() const noexcept override { return finite_ && not_finite() == 0; }
+  [[nodiscard]] bool finite() const noexcept override { return finite_ && not_finite_.flag() == 0; }
 
  private:
-  [[nodiscard]] std::uint32_t& not_finite() const noexcept {
-    return *reinterpret_cast<std::uint32_t*>(not_finite_.bytes().data());
-  }
   Bytes encode(Chunk chunk, MutableBytes slot) override {
     return digits_codec_.encode_digits(chunk, digits_.subspan(chunk.offset, chunk.count), slot);
   }
@@ -127,7 +124,7 @@ class DigitReducer final : public DeviceMergeReducer {
     work.block = format.block;
     work.first = sum.offset;
     stream_.copy(on_device_.data(), body_.bytes().data(), body.written().size());
-    stream_.run([&](cuda::Stream stream) { return kernels_.place_planes(stream, work, &not_finite()); });
+    stream_.run([&](cuda::Stream stream) { return kernels_.place_planes(stream, work, &not_finite_.flag()); });
   }
 
   IntegerSum& digits_codec_;

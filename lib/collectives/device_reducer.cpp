@@ -77,12 +77,8 @@ class DeviceReducer final : public Reducer {
   /// Whether payloads are the values themselves.
   [[nodiscard]] bool exact() const noexcept { return format_ == cuda::Format::float32; }
   // Kernels set these flags in host memory to 1.
-  [[nodiscard]] std::uint32_t& sum_not_finite() const noexcept {
-    return reinterpret_cast<std::uint32_t*>(flags_.bytes().data())[0];
-  }
-  [[nodiscard]] std::uint32_t& result_not_finite() const noexcept {
-    return reinterpret_cast<std::uint32_t*>(flags_.bytes().data())[1];
-  }
+  [[nodiscard]] std::uint32_t& sum_not_finite() const noexcept { return flags_.flag(0); }
+  [[nodiscard]] std::uint32_t& result_not_finite() const noexcept { return flags_.flag(1); }
   [[nodiscard]] cuda::Hop hop_of(Chunk chunk, bool fresh) const noexcept {
     return {.values = device_values(operands_, chunk), .fresh = fresh, .scale = operands_.input_scale};
   }

@@ -33,6 +33,8 @@ class PinnedBuffer {
   PinnedBuffer& operator=(const PinnedBuffer&) = delete;
 
   [[nodiscard]] MutableBytes bytes() const noexcept { return {memory_, bytes_}; }
+  /// A word of the buffer, which a kernel may set.
+  [[nodiscard]] std::uint32_t& flag(int at = 0) const noexcept { return reinterpret_cast<std::uint32_t*>(memory_)[at]; }
 
  private:
   DeviceAllocation place_;

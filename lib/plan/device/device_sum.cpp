@@ -47,21 +47,21 @@ DeviceSum::DeviceSum(const SumRanks& ranks, const Shape& shape, TensorState& sta
 /// values in place.
 bool DeviceSum::can_take(const std::byte* data) {
   if (is_uncompressed(state_.codec())) return true;  // NaN shows in the sum
-  *not_finite() = 0;
+  not_finite_.flag() = 0;
   if (floats_) {
     widen(data);
   } else {
     const auto* const values = reinterpret_cast<const float*>(data);
-    stream_.run([&](cuda::Stream stream) { return kernels_.look(stream, values, count_, not_finite()); });
+    stream_.run([&](cuda::Stream stream) { return kernels_.look(stream, values, count_, &not_finite_.flag()); });
   }
   stream_.synchronise();
-  return *not_finite() == 0;
+  return not_finite_.flag() == 0;
 }
 
 float* DeviceSum::widen(const std::byte* data) {
   auto* const floats = reinterpret_cast<float*>(floats_->data());
   stream_.run([&](cuda::Stream stream) {
-    return kernels_.widen(stream, device_halves(dtype_, data, count_), floats, not_finite());
+    return kernels_.widen(stream, device_halves(dtype_, data, count_), floats, &not_finite_.flag());
   });
   return floats;
 }

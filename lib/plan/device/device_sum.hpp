@@ -37,9 +37,6 @@ class DeviceSum {
 
  private:
   void take_residual();
-  [[nodiscard]] std::uint32_t* not_finite() const noexcept {
-    return reinterpret_cast<std::uint32_t*>(not_finite_.bytes().data());
-  }
   /// Fills floats_ from a tensor of 16-bit floats.
   float* widen(const std::byte* data);
 

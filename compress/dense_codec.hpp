@@ -22,7 +22,7 @@ class DenseCodec : public Codec {
     return sizeof(std::uint64_t) + typical_body(count);
   }
   [[nodiscard]] bool surveys() const noexcept override { return false; }
-  void begin(Chunk, const StepContext&) override {}
+  void begin(Chunk, const StepContext& context) override { context_ = context; }
   Bytes encode(Chunk chunk, MutableBytes slot) final;
   void accumulate(Bytes payload, float scale, Chunk out) const final;
 
@@ -43,6 +43,8 @@ class DenseCodec : public Codec {
   [[nodiscard]] ByteReader body_of(Bytes payload, std::size_t count) const;
   /// The registry name, for messages.
   [[nodiscard]] std::string_view label() const noexcept { return name_.substr(0, name_.rfind('.')); }
+
+  StepContext context_;  ///< of the last begin(), unless a codec overrides that
 
  private:
   std::string_view name_;

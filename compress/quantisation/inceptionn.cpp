@@ -22,8 +22,6 @@ class Inceptionn final : public DenseCodec {
  public:
   explicit Inceptionn(int bound) noexcept : DenseCodec("inceptionn.2"), rule_(bound) {}
 
-  void begin(Chunk, const StepContext& context) override { unit_ = context.input_scale; }
-
  private:
   [[nodiscard]] std::size_t body_bytes(std::size_t count) const noexcept override {
     return sizeof(float) + inceptionn::tag_bytes(count) + inceptionn::kBytesOf.back() * count;
@@ -33,9 +31,9 @@ class Inceptionn final : public DenseCodec {
   }
 
   void encode_body(Chunk chunk, ByteWriter& body) override {
-    body.put(unit_);
+    body.put(context_.input_scale);
     const MutableBytes tags = body.take(inceptionn::tag_bytes(chunk.count));
-    body.take(inceptionn::encode(chunk.floats(), unit_, rule_, tags, body.room().data()));
+    body.take(inceptionn::encode(chunk.floats(), context_.input_scale, rule_, tags, body.room().data()));
   }
 
   void add_body(ByteReader& body, float scale, Chunk out) const override {
@@ -49,7 +47,6 @@ class Inceptionn final : public DenseCodec {
   }
 
   inceptionn::Rule rule_;
-  float unit_ = 1.0F;
 };
 
 }  // namespace

@@ -23,7 +23,6 @@ class Int8 final : public BlockCodec {
   Int8(std::size_t block, bool stochastic) noexcept
       : BlockCodec("int8.2", block, 1), on_device_(block == cuda::kInt8Block && !stochastic), stochastic_(stochastic) {}
 
-  void begin(Chunk, const StepContext& context) override { own_ = context.own; }
   [[nodiscard]] std::optional<cuda::Format> device_format() const noexcept override {
     return on_device_ ? std::optional(cuda::Format::int8) : std::nullopt;
   }
@@ -37,7 +36,7 @@ class Int8 final : public BlockCodec {
   void encode_blocks(Chunk chunk, const Blocks<MutableBytes>& out) const noexcept override {
     const kernels::Int8Blocks blocks{out.block, out.floats, out.codes};
     if (stochastic_) {
-      kernels::quantise_int8_stochastic({chunk.floats(), own_, chunk.offset}, blocks);
+      kernels::quantise_int8_stochastic({chunk.floats(), context_.own, chunk.offset}, blocks);
     } else {
       kernels::quantise_int8(chunk.floats(), blocks);
     }
@@ -49,7 +48,6 @@ class Int8 final : public BlockCodec {
 
   bool on_device_;  // the kernels know only this codec's default settings
   bool stochastic_;
-  RandomStream own_;
 };
 
 constexpr std::array kAlternatives = {

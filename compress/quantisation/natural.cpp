@@ -24,15 +24,13 @@ class Natural final : public DenseCodec {
  public:
   explicit Natural(unsigned bits) noexcept : DenseCodec("natural.1"), bits_(bits) {}
 
-  void begin(Chunk, const StepContext& context) override { own_ = context.own; }
-
  private:
   [[nodiscard]] std::size_t body_bytes(std::size_t count) const noexcept override {
     return 2 * sizeof(std::uint16_t) + count + (bits_ == 9 ? signs::bytes_of(count) : 0);
   }
 
   void encode_body(Chunk chunk, ByteWriter& body) override {
-    const RoundingSource source{chunk.floats(), own_, chunk.offset};
+    const RoundingSource source{chunk.floats(), context_.own, chunk.offset};
     const std::uint32_t base = bits_ == 9 ? 0 : base_for(source.values);
     body.put(static_cast<std::uint16_t>(bits_));
     body.put(static_cast<std::uint16_t>(base));
@@ -71,7 +69,6 @@ class Natural final : public DenseCodec {
   }
 
   unsigned bits_;
-  RandomStream own_;
 };
 
 }  // namespace

@@ -10,21 +10,19 @@ constexpr std::size_t kAjiLeastSample = 1024;
 /// quantile of |x|, which a sample estimates.
 class SampledQuantileSelection final : public Selection {
  public:
-  SampledQuantileSelection(double ratio, double sample) noexcept : ratio_(ratio), sample_share_(sample) {}
+  SampledQuantileSelection(double ratio, double sample) noexcept : Selection(ratio), sample_share_(sample) {}
 
-  [[nodiscard]] double share() const noexcept override { return ratio_; }
   [[nodiscard]] bool surveys() const noexcept override { return true; }
   void survey(Chunk values, const StepContext&) override {
     const auto wanted = static_cast<std::size_t>(sample_share_ * static_cast<double>(values.count));
     sample_.take(values.floats(), std::min(std::max(wanted, kAjiLeastSample), values.count));
     // Values equal to the quantile are kept too, or a constant tensor would never be sent. Zeros are not.
-    const std::uint32_t quantile = sample_.upper_quantile(ratio_);
+    const std::uint32_t quantile = sample_.upper_quantile(share());
     above_ = quantile == 0 ? 0 : quantile - 1;
   }
   void pick(Chunk chunk, SparseVector& out) override { pick_above(chunk.floats(), above_, 0, out); }
 
  private:
-  double ratio_;
   double sample_share_;
   std::uint32_t above_ = 0;
   MagnitudeSample sample_;

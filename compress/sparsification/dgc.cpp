@@ -18,9 +18,8 @@ constexpr int kAdjustments = 10;
 /// in the first calls the density falls from a quarter by equal factors.
 class DgcSelection final : public Selection {
  public:
-  DgcSelection(double ratio, std::int64_t warm_up) noexcept : ratio_(ratio), warm_up_(warm_up) {}
+  DgcSelection(double ratio, std::int64_t warm_up) noexcept : Selection(ratio), warm_up_(warm_up) {}
 
-  [[nodiscard]] double share() const noexcept override { return ratio_; }
   [[nodiscard]] bool surveys() const noexcept override { return true; }
   void survey(Chunk values, const StepContext& context) override {
     const double density = density_at(context.own.call);
@@ -41,8 +40,8 @@ class DgcSelection final : public Selection {
   /// `call` counts from 1.
   [[nodiscard]] double density_at(std::uint32_t call) const noexcept {
     const std::int64_t done = std::max<std::int64_t>(call, 1) - 1;
-    if (done >= warm_up_ || ratio_ >= kFirstDensity) return ratio_;
-    return kFirstDensity * std::pow(ratio_ / kFirstDensity, static_cast<double>(done) / static_cast<double>(warm_up_));
+    if (done >= warm_up_ || share() >= kFirstDensity) return share();
+    return kFirstDensity * std::pow(share() / kFirstDensity, static_cast<double>(done) / static_cast<double>(warm_up_));
   }
   bool find_threshold(std::span<const float> values, double density, double wanted) {
     const auto taken =
@@ -63,7 +62,6 @@ class DgcSelection final : public Selection {
     return kernels::count_bracket(values, key, key, room_).at_least_low;
   }
 
-  double ratio_;
   std::int64_t warm_up_;
   bool exact_ = true;
   std::uint32_t least_ = 1;  ///< smallest key that is kept, unless exact_

@@ -40,9 +40,8 @@ class ReusedThreshold final : public Selection {
 
   /// `state`: kFloats, zeros at first.
   ReusedThreshold(double ratio, std::size_t period, std::span<float> state) noexcept
-      : exact_(ratio, KeptCount::down), period_(period), threshold_(state[0]), age_(state[1]) {}
+      : Selection(ratio), exact_(ratio, KeptCount::down), period_(period), threshold_(state[0]), age_(state[1]) {}
 
-  [[nodiscard]] double share() const noexcept override { return exact_.share(); }
   [[nodiscard]] bool surveys() const noexcept override { return true; }
   void survey(Chunk values, const StepContext& context) override {
     above_ = key_below(threshold_ * context.input_scale);
@@ -62,7 +61,7 @@ class ReusedThreshold final : public Selection {
 
  private:
   [[nodiscard]] bool fits(Chunk values) const noexcept {
-    const auto k = static_cast<double>(share_of(values.count, exact_.share()));
+    const auto k = static_cast<double>(exact_.number_of(values.count));
     const auto kept = static_cast<double>(count_above(values.floats(), above_));
     return 3 * kept >= 2 * k && 4 * kept <= 5 * k;
   }

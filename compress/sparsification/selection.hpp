@@ -13,10 +13,11 @@ namespace gossamer {
 /// Selects the entries that a sparse method keeps, of a whole tensor or of one chunk's partial sum.
 class Selection {
  public:
+  explicit Selection(double share) noexcept : share_(share) {}
   virtual ~Selection() = default;
   /// Share of the elements that is usually kept, above 0. At 1 all elements are kept, and neither survey() nor pick()
   /// is called.
-  [[nodiscard]] virtual double share() const noexcept = 0;
+  [[nodiscard]] double share() const noexcept { return share_; }
   /// Whether survey() reads the values.
   [[nodiscard]] virtual bool surveys() const noexcept = 0;
   /// Called before pick(), with all values that pick() will get in chunks.
@@ -26,6 +27,9 @@ class Selection {
   virtual void pick(Chunk chunk, SparseVector& out) = 0;
   /// Forgets all that a later survey() would not replace.
   virtual void reset() {}
+
+ private:
+  double share_;
 };
 
 /// How ratio · count is rounded to a number of values, which is at least one: down for whole tensors, to nearest for
@@ -35,9 +39,8 @@ enum class KeptCount { down, nearest };
 /// The values of largest magnitude, exactly.
 class TopKSelection : public Selection {
  public:
-  TopKSelection(double ratio, KeptCount rounding) noexcept : ratio_(ratio), rounding_(rounding) {}
+  TopKSelection(double ratio, KeptCount rounding) noexcept : Selection(ratio), rounding_(rounding) {}
 
-  [[nodiscard]] double share() const noexcept override { return ratio_; }
   [[nodiscard]] bool surveys() const noexcept override { return true; }
   void survey(Chunk values, const StepContext&) override {
     first_ = values.offset;
@@ -47,15 +50,14 @@ class TopKSelection : public Selection {
   void reset() override { selector_.reset(); }
   /// How many of `count` values are kept.
   [[nodiscard]] std::size_t number_of(std::size_t count) const noexcept {
-    const double share = ratio_ * static_cast<double>(count);
-    const double k = rounding_ == KeptCount::down ? std::floor(share) : std::round(share);
+    const double kept = share() * static_cast<double>(count);
+    const double k = rounding_ == KeptCount::down ? std::floor(kept) : std::round(kept);
     return std::max<std::size_t>(1, static_cast<std::size_t>(k));
   }
   /// The smallest magnitude that is kept.
   [[nodiscard]] float smallest() const noexcept { return selector_.smallest(); }
 
  private:
-  double ratio_;
   KeptCount rounding_;
   std::size_t first_ = 0;  ///< the first element that was surveyed
   TopKSelector selector_;

@@ -10,9 +10,8 @@ constexpr double kThresholdTypicalShare = 0.01;
 /// |x| > v, in the units of the caller's input.
 class ThresholdSelection final : public Selection {
  public:
-  explicit ThresholdSelection(double threshold) noexcept : threshold_(threshold) {}
+  explicit ThresholdSelection(double threshold) noexcept : Selection(kThresholdTypicalShare), threshold_(threshold) {}
 
-  [[nodiscard]] double share() const noexcept override { return kThresholdTypicalShare; }
   [[nodiscard]] bool surveys() const noexcept override { return false; }
   void survey(Chunk, const StepContext& context) override {
     bound_ = key_of(static_cast<float>(threshold_ * static_cast<double>(context.input_scale)));

@@ -18,10 +18,10 @@ struct VarianceRule {
 /// choice until the next second moments are added to v. Elsewhere v decays by zeta.
 class VarianceSelection final : public Selection {
  public:
-  VarianceSelection(const VarianceRule& rule, std::size_t count) : rule_(rule), moments_(count) {}
+  VarianceSelection(const VarianceRule& rule, std::size_t count)
+      : Selection(kVarianceTypicalShare), rule_(rule), moments_(count) {}
 
   [[nodiscard]] std::span<float> moments() noexcept { return moments_; }
-  [[nodiscard]] double share() const noexcept override { return kVarianceTypicalShare; }
   [[nodiscard]] bool surveys() const noexcept override { return true; }
   void survey(Chunk values, const StepContext& context) override {
     const auto scale = static_cast<double>(context.input_scale);

@@ -14,13 +14,12 @@ constexpr int kRescalings = 2;  // passes in which the threshold t falls
 /// t falls in two passes, since values whose p is already 1 leave some of the budget to the others.
 class ProportionalSelection final : public Selection {
  public:
-  explicit ProportionalSelection(double ratio) noexcept : ratio_(ratio) {}
+  explicit ProportionalSelection(double ratio) noexcept : Selection(ratio) {}
 
-  [[nodiscard]] double share() const noexcept override { return ratio_; }
   [[nodiscard]] bool surveys() const noexcept override { return true; }
   void survey(Chunk values, const StepContext& context) override {
     own_ = context.own;
-    const double budget = std::max(1.0, ratio_ * static_cast<double>(values.count));
+    const double budget = std::max(1.0, share() * static_cast<double>(values.count));
     float bound = std::numeric_limits<float>::infinity();
     for (int pass = 0; pass <= kRescalings; ++pass) {
       const kernels::Split split = kernels::split_at(values.floats(), bound);
@@ -35,7 +34,6 @@ class ProportionalSelection final : public Selection {
   void pick(Chunk chunk, SparseVector& out) override { append_proportional(chunk, threshold_, own_, out); }
 
  private:
-  double ratio_;
   float threshold_ = 0;  ///< t: from this magnitude on, values are kept for certain; 0 if all are zero
   RandomStream own_;
 };

@@ -17,7 +17,6 @@ class ExactReduction final : public Summation {
   [[nodiscard]] std::size_t shown_bytes() const noexcept override { return all_reduce_ ? 0 : bytes_; }
   void take_shown(std::span<const std::byte* const> values) override { shown_ = values; }
   Task run(Call& call, std::byte* data, double mean, SumContext context) override;
-  [[nodiscard]] bool exact() const noexcept override { return true; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override {
     return all_reduce_ ? all_reduce_->held_bytes() : 0;
   }

@@ -14,7 +14,6 @@ class ExactSum final : public Summation {
   ExactSum(const Team& team, const std::vector<RankDimension>& dimensions, const Shape& shape);
 
   Task run(Call& call, std::byte* data, double mean, SumContext context) override;
-  [[nodiscard]] bool exact() const noexcept override { return true; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return all_reduce_.held_bytes(); }
 
  private:

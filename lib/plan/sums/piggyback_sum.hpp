@@ -17,7 +17,6 @@ class PiggybackSum final : public Summation {
 
   Task prepare(Call& call, const std::byte* data) override;
   Task run(Call& call, std::byte* data, double mean, SumContext context) override;
-  [[nodiscard]] bool exact() const noexcept override { return true; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return piggyback_.memory_bytes(); }
 
  private:

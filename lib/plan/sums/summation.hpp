@@ -42,7 +42,7 @@ class Summation {
 
   /// Whether values are sent uncompressed. Then a NaN or Inf shows in the sum; otherwise ranks look for it before the
   /// call.
-  [[nodiscard]] virtual bool exact() const noexcept { return false; }
+  [[nodiscard]] virtual bool exact() const noexcept { return true; }
   /// Null unless all ranks are on one host, and sum exactly in shared memory.
   [[nodiscard]] virtual MemorySum* in_memory() noexcept { return nullptr; }
   /// Whether there are several plans, of which each call takes the one that choose() has found.

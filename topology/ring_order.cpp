@@ -1,7 +1,6 @@
 #include "topology/ring_order.hpp"
 
 #include <algorithm>
-#include <numeric>
 
 #include "base/error.hpp"
 #include "base/quantity.hpp"
@@ -39,8 +38,7 @@ RingOrder ring_order(const Layout& layout) {
   const Costs costs = costs_of(layout);
   Tour tour = spanning_tree_tour(costs);
   two_opt(tour, costs);
-  Tour by_host(layout.size);
-  std::iota(by_host.begin(), by_host.end(), std::size_t{0});
+  Tour by_host = all_places(layout.size);
   const double best = cost_of(tour, costs);
   const double natural = cost_of(by_host, costs);
   if (best > kWorthwhile * natural) {

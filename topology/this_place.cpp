@@ -2,6 +2,7 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <set>
 
 #include "base/error.hpp"
 #include "base/host_name.hpp"
@@ -62,6 +63,12 @@ Place this_place() {
 bool are_on_one_host(std::span<const Place> places) noexcept {
   return !places.empty() &&
          std::ranges::all_of(places, [&](const Place& place) { return place.host == places.front().host; });
+}
+
+std::size_t count_hosts(std::span<const Place> places) {
+  std::set<std::uint64_t> hosts;
+  for (const Place& place : places) hosts.insert(place.host);
+  return hosts.size();
 }
 
 }  // namespace gossamer

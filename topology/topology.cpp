@@ -246,4 +246,10 @@ std::optional<double> Topology::least_eigenvalue() const {
   return origin_ ? whole().least_eigenvalue() : gossamer::least_eigenvalue(rounds_.front());
 }
 
+std::vector<std::size_t> all_places(std::size_t ranks) {
+  std::vector<std::size_t> places(ranks);
+  std::iota(places.begin(), places.end(), std::size_t{0});
+  return places;
+}
+
 }  // namespace gossamer

@@ -238,5 +238,8 @@ const TopologyEntry& find_topology(std::string_view name);
 /// Takes some milliseconds (3 on two cores, more on larger machines), any thread, never throws for lack of information.
 Place this_place();
 [[nodiscard]] bool are_on_one_host(std::span<const Place> places) noexcept;
+[[nodiscard]] std::size_t count_hosts(std::span<const Place> places);
+/// The places 0, 1, … of so many ranks.
+[[nodiscard]] std::vector<std::size_t> all_places(std::size_t ranks);
 
 }  // namespace gossamer

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <numeric>
 #include <string>
 #include <unordered_map>
 
@@ -47,12 +46,6 @@ std::vector<std::vector<std::size_t>> caches_of(const std::vector<int>& ranks, s
 bool are_bound(const std::vector<int>& ranks, std::span<const Place> places) {
   return std::ranges::none_of(
       ranks, [&](int rank) { return places[static_cast<std::size_t>(rank)].cache == Place::kAnyCache; });
-}
-
-std::vector<std::size_t> all_places(std::size_t ranks) {
-  std::vector<std::size_t> places(ranks);
-  std::iota(places.begin(), places.end(), std::size_t{0});
-  return places;
 }
 
 Topology graph_of_hosts(std::string_view spec, std::span<const int> leaders, GraphChoice choice) {

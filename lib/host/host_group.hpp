@@ -18,8 +18,6 @@ Topology sum_graph_of_hosts(const Topology& ranks, std::span<const int> leaders,
 
 /// Whether each of these ranks runs on the cores of a single cache.
 bool are_bound(const std::vector<int>& ranks, std::span<const Place> places);
-/// The places 0, 1, … of all ranks of a host.
-std::vector<std::size_t> all_places(std::size_t ranks);
 
 /// How many ranks sum together.
 struct GroupSizes {

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <iterator>
 #include <map>
-#include <set>
 
 #include "lib/bootstrap/all_or_none.hpp"
 #include "lib/bootstrap/speakers.hpp"
@@ -93,7 +92,7 @@ class Wiring {
 
   [[nodiscard]] std::uint64_t host_of(int rank) const { return places_[static_cast<std::size_t>(rank)].host; }
   [[nodiscard]] bool is_near(int rank) const { return host_of(rank) == host_of(bootstrap_.rank()); }
-  [[nodiscard]] bool shares_no_host() const;
+  [[nodiscard]] bool shares_no_host() const { return count_hosts(places_) == places_.size(); }
   [[nodiscard]] bool may_use_rdma() const;
   /// Addresses are long. So many ranks tell them only to their neighbours, by the control connections.
   [[nodiscard]] bool tells_only_neighbours() const {
@@ -218,11 +217,6 @@ std::vector<Blob> Wiring::exchange_addresses(FunctionRef<Blob()> make) {
   all_or_none(bootstrap_, [&] { mine = make(); });
   all_or_none(bootstrap_, [&] { all = made_.detector->exchange(mine, kConnectingShare * config_.timeout_seconds); });
   return all;
-}
-
-bool Wiring::shares_no_host() const {
-  std::set<std::uint64_t> hosts;
-  return std::ranges::all_of(places_, [&](const Place& place) { return hosts.insert(place.host).second; });
 }
 
 bool Wiring::may_use_rdma() const {

@@ -393,8 +393,7 @@ std::optional<std::size_t> tournament_partner(std::size_t member, std::size_t ro
 Links measure_links(Bootstrap& bootstrap, const Config& config, std::span<const Place> places, std::uint64_t tag_salt,
                     const WantedLinks& wanted) {
   const auto [pairs, memory] = wanted;
-  const auto on_first_host = [&](const Place& each) { return each.host == places.front().host; };
-  if (pairs == Pairs::between_hosts && std::ranges::all_of(places, on_first_host)) return Links::assumed(places);
+  if (pairs == Pairs::between_hosts && are_on_one_host(places)) return Links::assumed(places);
   const Tournaments rounds = tournaments_of(config, places, pairs);
   Survey survey{.partners = partners_of(bootstrap.rank(), places, rounds)};
   if (memory != nullptr && bootstrap.is_of_view()) survey = recall(bootstrap, places, survey.partners, *memory);

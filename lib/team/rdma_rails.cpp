@@ -4,7 +4,6 @@
 #include <array>
 #include <bit>
 #include <optional>
-#include <set>
 
 namespace gossamer {
 namespace {
@@ -45,8 +44,7 @@ RdmaRails::RdmaRails(std::span<const RdmaOffer> offers, std::span<const Place> p
     if (slowest) rails_.push_back({slot, *slowest});
   }
   std::ranges::stable_sort(rails_, std::ranges::greater(), &Rail::gigabits);
-  std::set<std::uint64_t> hosts;
-  shares_hosts_ = !std::ranges::all_of(places, [&](const Place& place) { return hosts.insert(place.host).second; });
+  shares_hosts_ = count_hosts(places) < places.size();
 }
 
 bool RdmaRails::has_port_on(std::size_t rail, int rank) const {

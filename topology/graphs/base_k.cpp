@@ -10,7 +10,6 @@
 //      use (2), and then (1) averages across the groups, unless (2) alone takes fewer rounds.
 #include <algorithm>
 #include <array>
-#include <numeric>
 
 #include "topology/gossip_graph.hpp"
 #include "topology/shape.hpp"
@@ -156,9 +155,7 @@ Rounds base_k_rounds(Nodes nodes, std::size_t k_plus_1) {
 
 GossipGraph base_k_graph(const Options& options, const Layout& layout) {
   const auto k = static_cast<std::size_t>(options.integer("k", 1, 1 << 20));
-  std::vector<std::size_t> nodes(layout.size);
-  std::iota(nodes.begin(), nodes.end(), std::size_t{0});
-  return {.size = layout.size, .rounds = base_k_rounds(nodes, k + 1), .weighted = true};
+  return {.size = layout.size, .rounds = base_k_rounds(all_places(layout.size), k + 1), .weighted = true};
 }
 
 }  // namespace

@@ -1,6 +1,5 @@
 #include <array>
 #include <bit>
-#include <numeric>
 
 #include "topology/gossip_graph.hpp"
 #include "topology/topology.hpp"
@@ -19,8 +18,7 @@ GossipGraph matching(const Options& options, const Layout& layout) {
   const std::size_t rounds = asked != 0 ? asked : 2 * static_cast<std::size_t>(std::bit_width(layout.size - 1));
   return random_connected_graph(layout, "more rounds= help", [&](Random& random) {
     GossipGraph graph{.size = layout.size, .rounds = std::vector<MixingRound>(rounds), .weighted = true};
-    std::vector<std::size_t> order(layout.size);
-    std::iota(order.begin(), order.end(), std::size_t{0});
+    std::vector<std::size_t> order = all_places(layout.size);
     for (MixingRound& round : graph.rounds) {
       random.shuffle(order);
       for (std::size_t i = 1; i < order.size(); i += 2) link(round, order[i - 1], order[i], 0.5);

@@ -1,4 +1,3 @@
-#include <numeric>
 
 #include "topology/shape.hpp"
 #include "topology/topology.hpp"
@@ -11,9 +10,7 @@ namespace {
 GossipGraph moshpit(const Options& options, const Layout& layout) {
   std::vector<std::size_t> factors = parse_shape(options, layout, "moshpit", "moshpit:AxB or moshpit:AxBxC");
   std::erase(factors, std::size_t{1});
-  std::vector<std::size_t> positions(layout.size);
-  std::iota(positions.begin(), positions.end(), std::size_t{0});
-  return {.size = layout.size, .rounds = average_by_digits(positions, factors), .weighted = true};
+  return {.size = layout.size, .rounds = average_by_digits(all_places(layout.size), factors), .weighted = true};
 }
 
 }  // namespace

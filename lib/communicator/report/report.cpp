@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cmath>
-#include <set>
 
 #include "base/text.hpp"
 #include "lib/communicator/report/advice.hpp"
@@ -115,11 +114,9 @@ std::optional<Report::Outer> find_outer(All all) {
 }  // namespace
 
 Report make_report(const Team& team, All figures) {
-  std::set<std::uint64_t> hosts;
-  for (const Place& place : team.places) hosts.insert(place.host);
   Report report;
   report.ranks = team.size;
-  report.hosts = static_cast<int>(hosts.size());
+  report.hosts = static_cast<int>(count_hosts(team.places));
   report.is_of_all_ranks = std::cmp_equal(figures.size(), team.size);
   report.transport = transport_of(team, report.hosts);
   report.total = mean_cost(oldest_members(figures), &RankFigures::total);

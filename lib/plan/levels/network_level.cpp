@@ -25,9 +25,7 @@ std::size_t most_piggyback_bytes(const NetworkLevel::Setup& setup) {
   if (!Piggyback::suits(team.shortcuts.for_records(team.dimensions))) return 0;
   if (reduction_of(setup) == Reduction::bucket) return limits::kMostPiggybackBytesOfBucket;
   const std::string transport = Spec::parse(team.config.transport).name;
-  const auto is_on_first_host = [&](const Place& place) { return place.host == team.places.front().host; };
-  const bool is_shared =
-      (transport == "auto" || transport == "ucx") && std::ranges::all_of(team.places, is_on_first_host);
+  const bool is_shared = (transport == "auto" || transport == "ucx") && are_on_one_host(team.places);
   if (is_shared) return limits::kMostPiggybackBytesOnOneHost;
   return team.size == 2 && team.has_tcp_between_hosts() ? limits::kMaxSwappedBytes : limits::kMostNearBytes;
 }

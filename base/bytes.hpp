@@ -11,6 +11,10 @@ namespace gossamer {
 using Bytes = std::span<const std::byte>;
 using MutableBytes = std::span<std::byte>;
 
+constexpr std::size_t divide_up(std::size_t a, std::size_t b) noexcept {
+  return (a + b - 1) / b;
+}
+
 /// Writes plain values one after another into memory the caller owns; running past the end throws `internal`.
 class ByteWriter {
  public:

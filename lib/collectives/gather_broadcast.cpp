@@ -71,9 +71,6 @@ MutableBytes segment_of(MutableBytes data, std::size_t index) {
   const std::size_t start = index * kSegmentBytes;
   return data.subspan(start, std::min(kSegmentBytes, data.size() - start));
 }
-std::size_t segments_of(std::size_t bytes) {
-  return (bytes + kSegmentBytes - 1) / kSegmentBytes;
-}
 
 /// Broadcasts along one dimension: from the rank with digit `root` around the ring to the rank before it.
 Task broadcast_line(Call& call, const RankDimension& dimension, std::size_t root, MutableBytes data) {
@@ -81,7 +78,7 @@ Task broadcast_line(Call& call, const RankDimension& dimension, std::size_t root
   const bool forwards = distance + 1 < dimension.size;
   Flight receive(call.engine, true);
   std::array<Flight, 2> sends{Flight(call.engine, true), Flight(call.engine, true)};
-  for (std::size_t i = 0; i < segments_of(data.size()); ++i) {
+  for (std::size_t i = 0; i < divide_up(data.size(), kSegmentBytes); ++i) {
     const MutableBytes segment = segment_of(data, i);
     if (distance > 0) {
       receive.receive(dimension.previous(), tag_of(call, dimension, Phase::broadcast, distance), segment);

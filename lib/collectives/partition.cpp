@@ -12,10 +12,6 @@ constexpr std::size_t kLongestChunk = 1 << 20;  // elements, with messages of kM
 constexpr std::size_t kPipelines = 2;           // one slab is transferred while the processor works on another
 constexpr std::size_t kFewPipelines = 1;        // if messages would be short otherwise
 
-std::size_t divide_up(std::size_t a, std::size_t b) noexcept {
-  return (a + b - 1) / b;
-}
-
 /// Chunks start at multiples of this number of elements: the grain that the codec asks for, or else a number that suits
 /// vector instructions and quantisation blocks, unless the chunks are too short for that to matter.
 std::size_t unit_of(std::size_t elements, std::size_t grain) noexcept {

@@ -18,10 +18,6 @@ using Tile = GradientSample::Tile;
 constexpr std::size_t kTileSide = 512;
 constexpr std::size_t kTileValues = kTileSide * kTileSide;
 
-std::size_t parts_of(std::size_t whole, std::size_t most) noexcept {
-  return (whole + most - 1) / most;
-}
-
 Tile whole_array(std::size_t number, const Shape& shape) {
   return {.array = number, .shape = shape, .first = 0, .stride = shape.count(), .rows = 1};
 }
@@ -32,13 +28,13 @@ std::vector<Tile> tiles_of(std::size_t number, const Shape& shape) {
   const bool is_matrix = shape.dims.size() > 1;
   const std::size_t rows = is_matrix ? shape.dims.front() : 1;
   const std::size_t columns = shape.count() / rows;
-  const std::size_t windows = parts_of(columns, std::max(kTileSide, kTileValues / rows));
-  const std::size_t width = parts_of(columns, windows);
-  const std::size_t phases = parts_of(rows, kTileValues / width);
+  const std::size_t windows = divide_up(columns, std::max(kTileSide, kTileValues / rows));
+  const std::size_t width = divide_up(columns, windows);
+  const std::size_t phases = divide_up(rows, kTileValues / width);
   std::vector<Tile> tiles;
   for (std::size_t phase = 0; phase < phases; ++phase) {
     for (std::size_t column = 0; column < columns; column += width) {
-      const std::size_t height = parts_of(rows - phase, phases);
+      const std::size_t height = divide_up(rows - phase, phases);
       Shape own{shape.dtype, {height, std::min(width, columns - column)}};
       if (!is_matrix) own.dims.erase(own.dims.begin());
       tiles.push_back({number, std::move(own), phase * columns + column, phases * columns, height});

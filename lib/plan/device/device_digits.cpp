@@ -7,10 +7,6 @@ namespace {
 
 constexpr std::size_t kTile = 4096;  // values, where the whole tensor is one block
 
-std::size_t parts(std::size_t count, std::size_t length) noexcept {
-  return (count + length - 1) / length;
-}
-
 }  // namespace
 
 DeviceDigits::DeviceDigits(const DeviceWork& work, const SumRanks& ranks, IntegerSum& codec, std::size_t count)
@@ -21,7 +17,7 @@ DeviceDigits::DeviceDigits(const DeviceWork& work, const SumRanks& ranks, Intege
       moments_(codec.maxima().size()),
       maxima_(moments_.empty() ? nullptr : std::make_unique<MaximaExchange>(ranks, moments_.size())),
       stream_(work.place),
-      tiles_(parts(count, tile_) * sizeof(cuda::TileSums), work.place),
+      tiles_(divide_up(count, tile_) * sizeof(cuda::TileSums), work.place),
       units_(std::max<std::size_t>(moments_.size(), 1) * sizeof(float), work.place),
       digits_(count, work.place),
       tiles_on_device_(tiles_.bytes().size(), work.place),
@@ -62,7 +58,7 @@ Task DeviceDigits::run(Call& call, cuda::Values values, float scale, StepContext
 
 /// From the sums of tiles, each of which is a block unless there is only one.
 void DeviceDigits::take_moments() {
-  const std::span sums(reinterpret_cast<const cuda::TileSums*>(tiles_.bytes().data()), parts(count_, tile_));
+  const std::span sums(reinterpret_cast<const cuda::TileSums*>(tiles_.bytes().data()), divide_up(count_, tile_));
   std::ranges::fill(moments_, kernels::Moments{});
   for (std::size_t i = 0; i < sums.size(); ++i) {
     kernels::Moments& block = moments_[moments_.size() == 1 ? 0 : i];

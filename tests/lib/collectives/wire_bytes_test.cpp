@@ -18,10 +18,6 @@ constexpr std::uint64_t kSeed = 4711;
 /// Bytes, header included, of the payload for `count` elements to which `contributions` ranks have contributed.
 using PayloadSize = std::function<std::size_t(std::size_t count, std::size_t contributions)>;
 
-std::size_t divide_up(std::size_t count, std::size_t unit) {
-  return count / unit + (count % unit != 0 ? 1 : 0);
-}
-
 /// For codecs whose payloads do not grow with the number of contributions.
 PayloadSize always(std::size_t header, const std::function<std::size_t(std::size_t)>& body) {
   return [=](std::size_t count, std::size_t) { return header + body(count); };

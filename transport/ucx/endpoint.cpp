@@ -280,12 +280,8 @@ void UcxEndpoint::send_done(void* request, ucs_status_t status, void* user_data)
 
 void UcxEndpoint::receive_done(void* request, ucs_status_t status, const ucp_tag_recv_info_t* info,
                                void* user_data) noexcept {
-  Operation& operation = *static_cast<Operation*>(user_data);
-  operation.status = outcome_of(status);
-  operation.bytes = operation.status == Status::ok ? info->length : 0;
-  operation.request = nullptr;
-  api().ucp_request_free(request);
-  operation.endpoint->operations_.complete(operation);
+  static_cast<Operation*>(user_data)->bytes = outcome_of(status) == Status::ok ? info->length : 0;
+  send_done(request, status, user_data);  // The rest is the same for a receive.
 }
 
 void UcxEndpoint::peer_failed(void* argument, ucp_ep_h /*ep*/, ucs_status_t /*status*/) noexcept {

@@ -16,7 +16,7 @@ import contextlib
 import math
 import weakref
 from collections.abc import Collection, Mapping
-from typing import Any, Callable, NoReturn, Optional
+from typing import Any, Callable, Optional
 
 import torch
 import torch.distributed as dist
@@ -25,7 +25,7 @@ import gossamer_torch
 
 from ._checks.replicas import expect_all_or_none_weighted, find_drift, is_check_due
 from ._core.arrays import View
-from ._core.closing import Closing
+from ._core.closing import Stateful
 from ._core.communicator import Stats, Tensor, as_weight
 from ._core.config import with_defaults
 from ._core.devices import current_stream
@@ -62,7 +62,7 @@ def _stale(change: str) -> Error:
     return ArgumentError(Status.ARGUMENT, f"{change}: {cure}")
 
 
-class State(Closing):
+class State(Stateful):
     """What `hook` needs to average a module's gradients: a communicator, and a tensor for each large parameter.
 
     All ranks make the state together, and register it on their DistributedDataParallel (docs/python.md)::
@@ -157,9 +157,6 @@ class State(Closing):
         """Closes the communicator, after the last step."""
         self._finisher.close()
         self.comm.close()
-
-    def __getstate__(self) -> NoReturn:
-        refuse("a State has connections, which cannot be pickled: save its state_dict()")
 
     def _register(self, codecs: Mapping[str, Optional[str]]) -> dict[int, Tensor]:
         """Takes codecs by the names of parameters, and returns tensors by the ids of these parameters."""

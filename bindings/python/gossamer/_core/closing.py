@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import abc
 from types import TracebackType
-from typing import Optional, TypeVar
+from typing import NoReturn, Optional, TypeVar
+
+from .errors import refuse
 
 _Self = TypeVar("_Self")
 
@@ -24,3 +26,10 @@ class Closing(abc.ABC):
     ) -> None:
         if error is None:
             self.close()
+
+
+class Stateful(Closing):
+    """Has a `state_dict`, which a program saves in place of the object."""
+
+    def __getstate__(self) -> NoReturn:
+        refuse(f"this {type(self).__name__} has connections, which cannot be pickled: save its state_dict()")

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any, NoReturn, Optional
+from typing import Any, Optional
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
 from .._checks.replicas import is_sharded
-from .._core.closing import Closing
+from .._core.closing import Stateful
 from .._core.communicator import Stats, Step, as_weight
 from .._core.config import says, with_defaults
 from .._core.errors import refuse
@@ -28,7 +28,7 @@ from .placement import comm_for, device_of
 from .selection import expect_known
 
 
-class Group(Closing):
+class Group(Stateful):
     """Ranks that go on training when some of them die, and that let newcomers join.
 
     Use it in place of DistributedDataParallel where machines come and go (docs/members.md)::
@@ -165,6 +165,3 @@ class Group(Closing):
         """Leaves the group. If the program has left its loop by `break` in a step after which an outer step is due,
         that exchange is made first. Does not flush."""
         self._member.close()
-
-    def __getstate__(self) -> NoReturn:
-        refuse("a Group has connections, which cannot be pickled: save its state_dict()")

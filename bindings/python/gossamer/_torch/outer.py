@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator, Sequence
-from typing import Any, NoReturn, Optional
+from typing import Any, Optional
 
 import torch
 
 from .._checks.replicas import average_tensors
-from .._core.closing import Closing
+from .._core.closing import Stateful
 from .._core.communicator import Comm, Stats
 from .._core.config import final_word, with_defaults
 from .._core.devices import on_device
-from .._core.errors import refuse
 from .._core.news import tell_of_own_checkpoint, warn_for_job
 from .._core.report import Report
 from .._core.states import StateDict
@@ -63,7 +62,7 @@ class _ReplicasSteps:
         return {}
 
 
-class Outer(Closing):
+class Outer(Stateful):
     """Ranks train their own copies of a module, and exchange now and then how far the copies have moved.
 
     Use it in place of DistributedDataParallel where the network is slow (docs/outer.md)::
@@ -245,6 +244,3 @@ class Outer(Closing):
     def _on_device(self) -> contextlib.AbstractContextManager[Any]:
         """A process group of NCCL sends our bytes by the current device."""
         return on_device(device_of(self._island.module.parameters()))
-
-    def __getstate__(self) -> NoReturn:
-        refuse("an Outer has connections, which cannot be pickled: save its state_dict()")

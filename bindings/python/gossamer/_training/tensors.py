@@ -5,10 +5,10 @@ from __future__ import annotations
 import ctypes
 import fnmatch
 from collections.abc import Mapping, Sequence
-from typing import Any, NoReturn, Optional
+from typing import Any, Optional
 
 from .._core.arrays import View
-from .._core.closing import Closing
+from .._core.closing import Stateful
 from .._core.communicator import Comm, Stats, Tensor
 from .._core.errors import ArgumentError, check, refuse
 from .._core.library import library
@@ -21,7 +21,7 @@ SMALL = 4096
 Forms = Mapping[str, tuple[View, Optional[str]]]
 
 
-class Tensors(Closing):
+class Tensors(Stateful):
     """A communicator whose tensors are registered when they are first needed, and may get their states before."""
 
     def __init__(self, comm: Comm) -> None:
@@ -49,9 +49,6 @@ class Tensors(Closing):
     def close(self) -> None:
         """Closes the communicator, after the last step."""
         self.comm.close()
-
-    def __getstate__(self) -> NoReturn:
-        refuse(f"a {type(self).__name__} has connections, which cannot be pickled: save its state_dict()")
 
     def _room(self, size: int) -> Any:
         return numpy_room(size)

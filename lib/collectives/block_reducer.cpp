@@ -49,12 +49,6 @@ void BlockReducer::keep(Chunk chunk, bool fresh, Bytes incoming) {
   });
 }
 
-Bytes BlockReducer::finish(Chunk chunk, bool fresh, MutableBytes slot) {
-  const Bytes payload = encode_sum(chunk, fresh, {}, slot);
-  place(chunk, payload);
-  return payload;
-}
-
 void BlockReducer::place(Chunk chunk, Bytes payload) {
   note_finished(chunk, payload);
   if (is_not_finite(payload)) {

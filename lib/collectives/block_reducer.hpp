@@ -14,7 +14,6 @@ class BlockReducer final : public LossyReducer {
   Bytes partial_sum(Chunk chunk, bool fresh, MutableBytes slot) override { return encode_sum(chunk, fresh, {}, slot); }
   Bytes pass(Chunk chunk, bool fresh, Bytes incoming, MutableBytes slot) override;
   void keep(Chunk chunk, bool fresh, Bytes incoming) override;
-  Bytes finish(Chunk chunk, bool fresh, MutableBytes slot) override;
   void place(Chunk chunk, Bytes payload) override;
 
  private:

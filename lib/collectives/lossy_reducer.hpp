@@ -53,6 +53,11 @@ class LossyReducer : public OperandsReducer {
   explicit LossyReducer(Codec& codec) noexcept
       : OperandsReducer(DType::float32), codec_(codec), sparse_(codec.sparse()) {}
 
+  Bytes finish(Chunk chunk, bool fresh, MutableBytes slot) override {
+    const Bytes payload = partial_sum(chunk, fresh, slot);
+    place(chunk, payload);
+    return payload;
+  }
   void place(Chunk chunk, Bytes payload) override;
 
  protected:

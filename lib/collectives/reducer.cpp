@@ -23,10 +23,6 @@ class InPlaceReducer final : public OperandsReducer {
   Bytes partial_sum(Chunk chunk, bool fresh, MutableBytes slot) override {
     return codec_.encode(touch(chunk, fresh), slot);
   }
-  Bytes pass(Chunk chunk, bool fresh, Bytes incoming, MutableBytes slot) override {
-    keep(chunk, fresh, incoming);
-    return codec_.encode(in_memory(chunk), slot);
-  }
   void keep(Chunk chunk, bool fresh, Bytes incoming) override { codec_.accumulate(incoming, 1, touch(chunk, fresh)); }
   Bytes finish(Chunk chunk, bool fresh, MutableBytes slot) override {
     chunk = touch(chunk, fresh);
@@ -58,10 +54,6 @@ class ReencodeReducer final : public LossyReducer {
   using LossyReducer::LossyReducer;
 
   Bytes partial_sum(Chunk chunk, bool fresh, MutableBytes slot) override { return encode(touch(chunk, fresh), slot); }
-  Bytes pass(Chunk chunk, bool fresh, Bytes incoming, MutableBytes slot) override {
-    keep(chunk, fresh, incoming);
-    return encode(in_memory(chunk), slot);
-  }
   void keep(Chunk chunk, bool fresh, Bytes incoming) override {
     chunk = touch(chunk, fresh);
     if (is_not_finite(incoming) && chunk.count > 0) {
@@ -69,11 +61,6 @@ class ReencodeReducer final : public LossyReducer {
     } else {
       codec_.accumulate(incoming, 1, chunk);
     }
-  }
-  Bytes finish(Chunk chunk, bool fresh, MutableBytes slot) override {
-    const Bytes payload = encode(touch(chunk, fresh), slot);
-    place(chunk, payload);
-    return payload;
   }
 };
 
@@ -86,7 +73,6 @@ class GatherReducer final : public LossyReducer {
   }
 
   Bytes partial_sum(Chunk, bool, MutableBytes) override { refuse(); }
-  Bytes pass(Chunk, bool, Bytes, MutableBytes) override { refuse(); }
   void keep(Chunk, bool, Bytes) override { refuse(); }
 
   Bytes finish(Chunk chunk, bool, MutableBytes slot) override {

@@ -71,7 +71,10 @@ class Reducer {
   /// Returns the payload of this rank's partial sum. Values that encoding drops stay in the tensor.
   virtual Bytes partial_sum(Chunk chunk, bool fresh, MutableBytes slot) = 0;
   /// Returns the payload of `incoming` plus this rank's partial sum.
-  virtual Bytes pass(Chunk chunk, bool fresh, Bytes incoming, MutableBytes slot) = 0;
+  virtual Bytes pass(Chunk chunk, bool fresh, Bytes incoming, MutableBytes slot) {
+    keep(chunk, fresh, incoming);
+    return partial_sum(chunk, false, slot);
+  }
   /// Adds `incoming` to this rank's partial sum, which a later call of partial_sum(), pass() or finish() uses.
   virtual void keep(Chunk chunk, bool fresh, Bytes incoming) = 0;
   /// The sum is complete: encodes it, puts the decoded payload into the tensor and returns the payload.

@@ -73,7 +73,7 @@ void ThinProducts::subtract_outer(skinny::Factor p, skinny::Factor q, std::size_
   for_rows(skinny::subtract, {p, q}, offset, values);
 }
 
-void ThinProducts::for_rows(Product* product, const Factors& factors, std::size_t offset,
+void ThinProducts::for_rows(Product* product, const skinny::Product& factors, std::size_t offset,
                             std::span<float> values) const {
   if (values.empty()) return;
   const auto& [p, q] = factors;

@@ -32,12 +32,9 @@ class ThinProducts {
 
  private:
   using Product = void(skinny::Factor left, skinny::Factor right, skinny::Matrix<float> out);
-  struct Factors {
-    skinny::Factor left, right;
-  };
   /// `values` are consecutive elements of a matrix. Calls `product` for an incomplete first row, for the whole rows,
   /// and for an incomplete last row.
-  void for_rows(Product* product, const Factors& factors, std::size_t offset, std::span<float> values) const;
+  void for_rows(Product* product, const skinny::Product& factors, std::size_t offset, std::span<float> values) const;
 
   std::size_t rows_, cols_, rank_;
   skinny::Matrix<const float> matrix_;

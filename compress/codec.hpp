@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -64,8 +65,8 @@ class TensorCodec {
   [[nodiscard]] virtual std::string_view name() const noexcept = 0;
   /// Memory that later calls need, such as a warm start; `goss_tensor_save` saves it. Empty for codecs without any.
   [[nodiscard]] virtual std::span<float> state() noexcept { return {}; }
-  /// Back to the state of a new object. A codec that remembers anything must override this function.
-  virtual void reset() {}
+  /// Back to the state of a new object. A codec overrides this function unless zeros in state() are all that it takes.
+  virtual void reset() { std::ranges::fill(state(), 0.0F); }
 
   // This object as a Codec or as a LinearCodec; null if the object is of the other kind.
   [[nodiscard]] virtual Codec* stepwise() noexcept { return nullptr; }
@@ -159,6 +160,9 @@ class MergeableCodec : public Codec {
 class InPlaceCodec : public Codec {
  public:
   [[nodiscard]] InPlaceCodec* in_place() noexcept final { return this; }
+  [[nodiscard]] bool surveys() const noexcept final { return false; }
+  void begin(Chunk, const StepContext&) final {}
+  Bytes encode(Chunk chunk, MutableBytes) final { return {chunk.data, max_payload(chunk.count)}; }
 
   /// values *= scale. Returns whether every result is finite.
   virtual bool rescale(double scale, Chunk values) const = 0;

@@ -123,7 +123,6 @@ class Signum final : public SignVote {
   [[nodiscard]] std::optional<cuda::Rounding> rounding() const noexcept override {
     return mean_.empty() ? SignVote::rounding() : std::nullopt;
   }
-  void reset() override { std::fill(mean_.begin(), mean_.end(), 0.0F); }
   void condition(Chunk gradient, const StepContext&) override {
     if (mean_.empty()) return;
     const std::span<float> values = gradient.floats();

@@ -47,7 +47,6 @@ class GradiVeq final : public LinearCodec {
 
   [[nodiscard]] std::string_view name() const noexcept override { return "gradiveq.1"; }
   [[nodiscard]] std::span<float> state() noexcept override { return memory_; }
-  void reset() override { std::fill(memory_.begin(), memory_.end(), 0.0F); }
   [[nodiscard]] std::vector<std::size_t> vectors() const override { return {p_.size() + rest_.size()}; }
   [[nodiscard]] std::string_view wire() const noexcept override { return settings_.wire; }
   [[nodiscard]] bool sums_tensors() const noexcept override { return true; }

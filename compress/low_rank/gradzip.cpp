@@ -71,7 +71,6 @@ class GradZip final : public FactorCodec {
 
   [[nodiscard]] std::string_view name() const noexcept override { return "gradzip.1"; }
   [[nodiscard]] std::span<float> state() noexcept override { return q_; }
-  void reset() override { std::fill(q_.begin(), q_.end(), 0.0F); }
   [[nodiscard]] std::vector<std::size_t> vectors() const override { return {p_.size(), q_.size()}; }
   [[nodiscard]] std::string_view wire() const noexcept override { return wire_; }
 

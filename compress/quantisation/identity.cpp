@@ -18,10 +18,6 @@ class Identity final : public InPlaceCodec {
   [[nodiscard]] std::optional<cuda::Format> device_format() const noexcept override {
     return type_ == DType::float32 ? std::optional(cuda::Format::float32) : std::nullopt;
   }
-  [[nodiscard]] bool surveys() const noexcept override { return false; }
-  void begin(Chunk, const StepContext&) override {}
-
-  Bytes encode(Chunk chunk, MutableBytes) override { return bytes_of(chunk); }
 
   void accumulate(Bytes payload, float scale, Chunk out) const override {
     check_size(payload, out);

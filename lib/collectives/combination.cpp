@@ -49,9 +49,6 @@ class CombiningCodec final : public InPlaceCodec {
 
   [[nodiscard]] std::string_view name() const noexcept override { return "combination.1"; }
   [[nodiscard]] std::size_t max_payload(std::size_t count) const noexcept override { return count * size_of(dtype_); }
-  [[nodiscard]] bool surveys() const noexcept override { return false; }
-  void begin(Chunk, const StepContext&) override {}
-  Bytes encode(Chunk chunk, MutableBytes) override { return {chunk.data, max_payload(chunk.count)}; }
 
   void accumulate(Bytes payload, float, Chunk out) const override {
     ByteReader reader(payload);

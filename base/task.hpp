@@ -14,8 +14,7 @@ namespace gossamer {
 class FramePool {
  public:
   FramePool() = default;
-  FramePool(const FramePool&) = delete;
-  FramePool& operator=(const FramePool&) = delete;
+  FramePool(FramePool&&) = delete;
   ~FramePool();
 
   void* allocate(std::size_t bytes);

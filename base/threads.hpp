@@ -15,8 +15,7 @@ class Threads {
   /// Has `count` threads work from now on, the caller's included, unless another object wants more.
   explicit Threads(std::size_t count);
   ~Threads();
-  Threads(const Threads&) = delete;
-  Threads& operator=(const Threads&) = delete;
+  Threads(Threads&&) = delete;
 
  private:
   std::size_t count_;

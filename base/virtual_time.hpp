@@ -9,8 +9,7 @@ namespace gossamer {
 /// time, and engines sleep by it and open no descriptors. No other thread may use the library meanwhile.
 class VirtualTime {
  public:
-  VirtualTime(const VirtualTime&) = delete;
-  VirtualTime& operator=(const VirtualTime&) = delete;
+  VirtualTime(VirtualTime&&) = delete;
 
   /// Null unless ranks are simulated.
   [[nodiscard]] static VirtualTime* active() noexcept { return instance.load(std::memory_order_relaxed); }

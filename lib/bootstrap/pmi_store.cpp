@@ -45,8 +45,7 @@ class Connection {
     static Connection connection;
     return connection;
   }
-  Connection(const Connection&) = delete;
-  Connection& operator=(const Connection&) = delete;
+  Connection(Connection&&) = delete;
   /// Without this farewell the launcher takes the end of the process for a failure.
   ~Connection() {
     if (getpid() != process_) return;

@@ -98,8 +98,7 @@ class Pmix {
     static const Pmix pmix;
     return pmix;
   }
-  Pmix(const Pmix&) = delete;
-  Pmix& operator=(const Pmix&) = delete;
+  Pmix(Pmix&&) = delete;
   /// Without this farewell the launcher takes the end of the process for a failure.
   ~Pmix() {
     if (getpid() == process_) finalize_(nullptr, 0);

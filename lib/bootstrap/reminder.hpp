@@ -15,8 +15,7 @@ class Reminder {
  public:
   Reminder(const Log& log, double timeout_seconds, std::string whom);
   ~Reminder();
-  Reminder(const Reminder&) = delete;
-  Reminder& operator=(const Reminder&) = delete;
+  Reminder(Reminder&&) = delete;
 
  private:
   std::mutex mutex_;

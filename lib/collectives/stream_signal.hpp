@@ -34,8 +34,7 @@ class StreamSignal final : private ProgressHandler {
   StreamSignal(Engine& engine, DeviceStream& stream, BusyClock& clock) noexcept
       : engine_(engine), stream_(stream), clock_(clock), ended_(engine) {}
   ~StreamSignal() override { synchronise(); }
-  StreamSignal(const StreamSignal&) = delete;
-  StreamSignal& operator=(const StreamSignal&) = delete;
+  StreamSignal(StreamSignal&&) = delete;
 
   /// Expects the end of the work that the stream has been given so far.
   void expect();

@@ -52,8 +52,7 @@ class CudaDriver {
    public:
     explicit InContext(const DeviceAllocation& allocation);
     ~InContext();
-    InContext(const InContext&) = delete;
-    InContext& operator=(const InContext&) = delete;
+    InContext(InContext&&) = delete;
 
    private:
     const CudaDriver& driver_;

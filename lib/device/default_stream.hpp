@@ -13,8 +13,7 @@ class DefaultStreamHold {
  public:
   DefaultStreamHold();
   ~DefaultStreamHold();
-  DefaultStreamHold(const DefaultStreamHold&) = delete;
-  DefaultStreamHold& operator=(const DefaultStreamHold&) = delete;
+  DefaultStreamHold(DefaultStreamHold&&) = delete;
 };
 
 /// Blocks until the device has ended what the program has given to its default stream. While a DefaultStreamHold lives,

@@ -13,8 +13,7 @@ class DeviceBuffer {
   /// On the device, and in the CUDA context, of `place`. Throws `unsupported` if there is not enough memory.
   DeviceBuffer(std::size_t bytes, const DeviceAllocation& place);
   ~DeviceBuffer();
-  DeviceBuffer(const DeviceBuffer&) = delete;
-  DeviceBuffer& operator=(const DeviceBuffer&) = delete;
+  DeviceBuffer(DeviceBuffer&&) = delete;
 
   [[nodiscard]] std::byte* data() const noexcept { return memory_; }
 
@@ -29,8 +28,7 @@ class PinnedBuffer {
   /// Throws `unsupported` if the driver refuses.
   PinnedBuffer(std::size_t bytes, const DeviceAllocation& place);
   ~PinnedBuffer();
-  PinnedBuffer(const PinnedBuffer&) = delete;
-  PinnedBuffer& operator=(const PinnedBuffer&) = delete;
+  PinnedBuffer(PinnedBuffer&&) = delete;
 
   [[nodiscard]] MutableBytes bytes() const noexcept { return {memory_, bytes_}; }
   /// A word of the buffer, which a kernel may set.

@@ -13,8 +13,7 @@ class DeviceEvent {
   /// For streams in the CUDA context of `place`.
   explicit DeviceEvent(const DeviceAllocation& place);
   ~DeviceEvent();
-  DeviceEvent(const DeviceEvent&) = delete;
-  DeviceEvent& operator=(const DeviceEvent&) = delete;
+  DeviceEvent(DeviceEvent&&) = delete;
 
   /// Moves the event behind all work that `stream`, a CUstream, has been given so far.
   void record(void* stream);
@@ -47,8 +46,7 @@ class DeviceStream {
   /// Another object for the same stream of the driver's, with a mark of its own.
   [[nodiscard]] DeviceStream join() const { return {place_, stream_}; }
   ~DeviceStream();
-  DeviceStream(const DeviceStream&) = delete;
-  DeviceStream& operator=(const DeviceStream&) = delete;
+  DeviceStream(DeviceStream&&) = delete;
 
   [[nodiscard]] const DeviceAllocation& place() const noexcept { return place_; }
   /// Between host and device memory, in either direction. Host memory should be pinned.

@@ -34,8 +34,7 @@ class Nccl {
   /// here and in each function.
   Nccl(const Id& id, const Member& member, double seconds);
   ~Nccl();
-  Nccl(const Nccl&) = delete;
-  Nccl& operator=(const Nccl&) = delete;
+  Nccl(Nccl&&) = delete;
 
   /// The CUDA stream that carries out the functions below, and nothing else.
   [[nodiscard]] DeviceStream& stream() noexcept { return stream_; }

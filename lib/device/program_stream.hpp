@@ -39,8 +39,7 @@ class StreamGate {
  public:
   explicit StreamGate(const DeviceAllocation& place);
   ~StreamGate();
-  StreamGate(const StreamGate&) = delete;
-  StreamGate& operator=(const StreamGate&) = delete;
+  StreamGate(StreamGate&&) = delete;
 
   /// What the program gives to `stream` from now on waits until open() has been called as often as close().
   void close(ProgramStream& stream);

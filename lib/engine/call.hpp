@@ -31,8 +31,7 @@ class Stopwatch {
  public:
   explicit Stopwatch(double& seconds) noexcept : seconds_(seconds), start_(Clock::now()) {}
   ~Stopwatch() { seconds_ += seconds_since(start_); }
-  Stopwatch(const Stopwatch&) = delete;
-  Stopwatch& operator=(const Stopwatch&) = delete;
+  Stopwatch(Stopwatch&&) = delete;
 
  private:
   double& seconds_;

@@ -92,8 +92,7 @@ class Engine {
   /// The first three arguments outlive the engine. `detector` is null where ranks are threads of one process.
   Engine(MessageMemory& memory, Endpoint& endpoint, FailureDetector* detector, const Options& options);
   ~Engine();
-  Engine(const Engine&) = delete;
-  Engine& operator=(const Engine&) = delete;
+  Engine(Engine&&) = delete;
 
   // ---- For any thread ----------------------------------------------------------------------------------------------
 

@@ -77,8 +77,7 @@ class Flight {
   /// `of_program`: messages may lie in any memory that stays until the job is done, as the program's arrays do.
   explicit Flight(Engine& engine, bool of_program = false) noexcept;
   ~Flight() { abandon(); }
-  Flight(const Flight&) = delete;
-  Flight& operator=(const Flight&) = delete;
+  Flight(Flight&&) = delete;
 
   void send(int peer, std::uint64_t tag, Bytes data, Traffic& traffic);
   /// See Endpoint::send_with_tail(). Only for a flight `of_program`.

@@ -35,8 +35,7 @@ class Schedule {
    public:
     explicit Part(Engine& engine) noexcept : engine_(engine) {}
     ~Part() { end(); }
-    Part(const Part&) = delete;
-    Part& operator=(const Part&) = delete;
+    Part(Part&&) = delete;
 
     /// Ends the part before, if there is one. `co_await` then returns when the next one may begin. `first`: the receive
     /// of its first message, which is under way.

@@ -25,8 +25,7 @@ class Trace {
   /// calls, the trace ends with a warning in `log`.
   Trace(const std::string& file, int rank, const Log& log, int number = 1);
   ~Trace();
-  Trace(const Trace&) = delete;
-  Trace& operator=(const Trace&) = delete;
+  Trace(Trace&&) = delete;
 
   /// That the file's name has.
   [[nodiscard]] int number() const noexcept { return number_; }

@@ -23,8 +23,7 @@ class SharedArrays {
   SharedArrays() = default;
   /// Arrays that are still in use stay until the process ends.
   ~SharedArrays();
-  SharedArrays(const SharedArrays&) = delete;
-  SharedArrays& operator=(const SharedArrays&) = delete;
+  SharedArrays(SharedArrays&&) = delete;
 
   /// Of a region with `ranks` arrays of `bytes` bytes.
   static std::size_t region_bytes(std::size_t ranks, std::size_t bytes) noexcept;

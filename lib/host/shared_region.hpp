@@ -14,8 +14,7 @@ class SharedRegion {
   /// The memory that another rank has made. Throws `unsupported` if this process may not open it.
   SharedRegion(const OpenFile& file, std::size_t bytes);
   ~SharedRegion();
-  SharedRegion(const SharedRegion&) = delete;
-  SharedRegion& operator=(const SharedRegion&) = delete;
+  SharedRegion(SharedRegion&&) = delete;
 
   /// By which other ranks open the memory, until hide().
   [[nodiscard]] OpenFile file() const noexcept { return OpenFile::of(file_.get()); }

@@ -35,8 +35,7 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
  public:
   MpiEndpoint(Channel& channel, const EndpointContext& context, EndpointSettings settings);
   ~MpiEndpoint() override;
-  MpiEndpoint(const MpiEndpoint&) = delete;
-  MpiEndpoint& operator=(const MpiEndpoint&) = delete;
+  MpiEndpoint(MpiEndpoint&&) = delete;
 
   [[nodiscard]] std::vector<std::byte> address() const override { return {}; }
   void connect(int peer, Bytes address, bool same_host) override;

@@ -62,8 +62,7 @@ class Packets {
   /// `messages` must outlive this object.
   Packets(const goss_messages& messages, void* channel, int first_tag) noexcept
       : messages_(messages), channel_(channel), head_tag_(first_tag), piece_tag_(first_tag + 1) {}
-  Packets(const Packets&) = delete;
-  Packets& operator=(const Packets&) = delete;
+  Packets(Packets&&) = delete;
 
   /// The peer must connect to this rank, too.
   void connect(int peer);

@@ -18,8 +18,7 @@ class TcpEndpoint final : public Endpoint {
  public:
   TcpEndpoint(const Options& options, const EndpointContext& context);
   ~TcpEndpoint() override;
-  TcpEndpoint(const TcpEndpoint&) = delete;
-  TcpEndpoint& operator=(const TcpEndpoint&) = delete;
+  TcpEndpoint(TcpEndpoint&&) = delete;
 
   [[nodiscard]] std::vector<std::byte> address() const override { return source_->address(); }
   void connect(int peer, Bytes address, bool same_host) override;

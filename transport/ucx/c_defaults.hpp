@@ -17,8 +17,7 @@ class CDefaults {
     uselocale(before_);
     freelocale(classic_);
   }
-  CDefaults(const CDefaults&) = delete;
-  CDefaults& operator=(const CDefaults&) = delete;
+  CDefaults(CDefaults&&) = delete;
 
  private:
   locale_t classic_;

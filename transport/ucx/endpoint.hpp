@@ -24,8 +24,7 @@ class UcxEndpoint final : public Endpoint {
  public:
   UcxEndpoint(const EndpointContext& context, FunctionRef<Settings()> settings_of);
   ~UcxEndpoint() override;
-  UcxEndpoint(const UcxEndpoint&) = delete;
-  UcxEndpoint& operator=(const UcxEndpoint&) = delete;
+  UcxEndpoint(UcxEndpoint&&) = delete;
 
   [[nodiscard]] std::vector<std::byte> address() const override;
   void connect(int peer, Bytes address, bool same_host) override;

@@ -58,8 +58,7 @@ class Redirection {
   ~Redirection() {
     if (active_) api().ucs_log_pop_handler();
   }
-  Redirection(const Redirection&) = delete;
-  Redirection& operator=(const Redirection&) = delete;
+  Redirection(Redirection&&) = delete;
 
  private:
   const bool active_ = lack_of_ucx().empty() && OwnSettings().value("LOG_FILE").empty();

@@ -11,8 +11,7 @@ class Silence {
  public:
   explicit Silence(bool is_wanted) noexcept;
   ~Silence();
-  Silence(const Silence&) = delete;
-  Silence& operator=(const Silence&) = delete;
+  Silence(Silence&&) = delete;
 
  private:
   bool is_wanted_;

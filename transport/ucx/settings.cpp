@@ -98,8 +98,7 @@ class Configuration {
   ~Configuration() {
     if (config_ != nullptr) api().ucp_config_release(config_);
   }
-  Configuration(const Configuration&) = delete;
-  Configuration& operator=(const Configuration&) = delete;
+  Configuration(Configuration&&) = delete;
 
   [[nodiscard]] std::string own(std::string_view name) const { return std::string(own_.value(name)); }
   /// Empty unless the user has chosen a value.

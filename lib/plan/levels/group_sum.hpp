@@ -16,8 +16,7 @@ class GroupSum {
   GroupSum(const Shares& shares, std::size_t place)
       : offset_(shares.range(place).offset), share_(shares.shape(place)) {}
   virtual ~GroupSum() = default;
-  GroupSum(const GroupSum&) = delete;
-  GroupSum& operator=(const GroupSum&) = delete;
+  GroupSum(GroupSum&&) = delete;
 
   [[nodiscard]] const Shape& share() const noexcept { return share_; }
   /// Elements before the share in the tensor.

@@ -16,7 +16,7 @@ set_property(SOURCE support/paths.cpp PROPERTY COMPILE_DEFINITIONS
   GOSSAMER_SOURCE_DIR="${PROJECT_SOURCE_DIR}" GOSSAMER_BINARY_DIR="${PROJECT_BINARY_DIR}")
 
 # Five seconds and more each: scripts/test.sh quick leaves them out.
-string(JOIN "|" slow abandon adaptive alloc ballots bootstrap calls_failure codec_conformance codec_hostile common_codec device_sum errors
+string(JOIN "|" slow abandon adaptive alloc ballots bootstrap calls_failure codec_conformance codec_hostile common_codec deadlock device_sum errors
   diagnostics_process every_topology failure gossip gossip_failure gossip_graphs group gtopk_oktopk helping_threads host_gossip isotropic
   laws_test[.][2-7] limits_process mean memory pairwise parsers pool_routes reduce_auto reduction_plan rendezvous residual shards
   shards_process simulated_topologies sparse state steps_on_device tampered_messages transport transport_tcp transport_ucx traps
@@ -573,6 +573,11 @@ if(NOT GOSSAMER_SANITIZE)
     add_mpi_test(transport_mpi.long_message ${flavour} 2 ${program} single long_message)
     add_mpi_test(transport_mpi.halves ${flavour} 4 ${program} multiple conformance short_pieces halves far_mismatch)
     add_mpi_test(transport_mpi.laws ${flavour} 4 ${laws} multiple whole)
+    add_mpi_program(call_orders mpi/call_orders.cpp ${flavour})
+    target_link_libraries(call_orders.${flavour} PRIVATE gossamer_errors)
+    set(orders $<TARGET_FILE:call_orders.${flavour}>)
+    add_mpi_test(call_orders.single ${flavour} 3 ${orders} single)
+    add_mpi_test(call_orders.mixed ${flavour} 1 ${orders} single : -n 2 ${orders} multiple)
   endforeach()
   if(MPIRUN_openmpi STREQUAL /usr/bin/mpirun.openmpi)  # Debian's mpi4py is for Debian's Open MPI.
     foreach(case multiple.close multiple.forget multiple.interrupt multiple.finally serialized.finalize single.raise

@@ -4,7 +4,7 @@
 # waits takes one. A test whose ranks spin, or which measures how soon ranks learn of a death, takes three: on two
 # cores only a waiting test then runs beside it. Tests of three slots start first, so that the waiting tests fill the
 # slot that is left.
-string(JOIN "|" waiting abandon_test bootstrap_test calls_failure_test errors_test failure_detector_test ports_test rendezvous_test
+string(JOIN "|" waiting abandon_test bootstrap_test calls_failure_test call_orders[.].* deadlock_test errors_test failure_detector_test ports_test rendezvous_test
   groups_process_test stalled_rank_process_test failure[.]hosts far members[.]hosts members[.]launchers members[.]nat)
 string(JOIN "|" spinning failure_test gossip_failure_test fortran.* interposer[.].* laws_mpi[.].* every_topology[.].*
   members[.]churn members[.]simulator pairs[.].* rdma[.].* transport_mpi[.].* guest[.].* sessions[.].*)
@@ -12,7 +12,8 @@ string(JOIN "|" spinning failure_test gossip_failure_test fortran.* interposer[.
 # Slow, but in every .ci/run: the Python package with State, Outer and Group; what released versions have saved; pairs;
 # members under simulated faults; a solver that feeds PyTorch; strangers.
 string(JOIN "|" core "python[.](gossamer|arrays|torch|members|training|weights|scripts|outer_scripts|outer_memory|gossip|waits|own_codecs|comparison|pool)"
-  python[.]states python[.]ddp python[.]state_files released.* pairs.* members[.]simulator pool[.]coupled_tutorial closed_jobs)
+  python[.]states python[.]ddp python[.]state_files released.* pairs.* members[.]simulator pool[.]coupled_tutorial closed_jobs
+  deadlock_test call_orders[.].*openmpi.* transport_mpi[.]laws[.]single[.]openmpi.*)
 
 # A minute and more each.
 string(JOIN "|" long crowd[.]one_by_one docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal

@@ -69,6 +69,7 @@ inline void settle_and_notify(Transfer& transfer, Status status, std::size_t byt
 struct Received {
   std::uint64_t bytes = 0;     ///< also of messages that are still arriving
   std::uint64_t messages = 0;  ///< that have arrived whole
+  bool is_partial = false;     ///< A message is still arriving, and later ones may have overtaken it.
 };
 
 inline constexpr std::size_t kLongestCause = 512;  ///< See Endpoint::announce_failure().
@@ -117,11 +118,6 @@ class Endpoint {
   virtual void announce_failure(Bytes /*cause*/) noexcept {}
   /// The cause that the peer has announced, or no bytes. It is there before the peer's failure ends any transfer.
   [[nodiscard]] virtual Bytes cause_of(int /*peer*/) const noexcept { return {}; }
-  /// For any thread, where no control connection can tell of a long wait: shows all peers a number, in place of the
-  /// last one. An endpoint that cannot send now does nothing.
-  virtual void post_notice(std::uint64_t /*notice*/) {}
-  /// For any thread: the last notice of each peer that has posted one, as far as progress() has read.
-  [[nodiscard]] virtual std::vector<std::uint64_t> notices() const { return {}; }
   /// Whether a receive may read the sender's memory even after the sender has halted. The sender's program may have
   /// changed that memory by then. The answer stays the same from the last connect() on.
   [[nodiscard]] virtual bool reads_peers_memory() const noexcept { return false; }

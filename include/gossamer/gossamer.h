@@ -38,6 +38,10 @@
  * when ranks make different calls on a tensor. Every pending and later call on a failed communicator returns the same
  * status at once, on every rank (docs/reference/details/diagnostics.md).
  *
+ * Unless `timeout` is set, a call waits 30 minutes for a rank that lives. If all ranks are stuck, their calls fail with
+ * MISMATCH within seconds. A process is stuck only while every living thread that has ever called Gossamer waits in a
+ * call of this communicator. If a new thread is to make the missing call, set deadlock_check=off.
+ *
  * Two settings give fault tolerance. Under on_failure=continue the death of a rank fails only the calls that need all
  * ranks: the survivors can go on with goss_mix, goss_push and goss_pull (docs/gossip.md). Under on_failure=shrink the
  * survivors go on with all-reduces, and new ranks can join (docs/members.md).
@@ -1054,13 +1058,25 @@ typedef struct goss_messages {
   int needs_threads; /* 1: transport=auto takes MPI only at GOSS_THREAD_MULTIPLE, since other threads make calls */
 } goss_messages;
 
+/* A channel for bindings that cannot compile C against their MPI, and whose own callbacks might wait for a lock. */
+typedef struct goss_linked_channel {
+  void (*isend)(void), (*irecv)(void), (*testany)(void); /* the addresses of MPI_Isend, MPI_Irecv and MPI_Testany */
+  void (*iprobe)(void), (*cancel)(void), (*request_free)(void);
+  uintptr_t comm, byte; /* the handles of the channel's communicator and of MPI_BYTE */
+} goss_linked_channel;
+
+/* Sets `isend`, `irecv`, `any`, `cancel` and `progress` to functions that call MPI directly. `open` must then set
+ * *channel to a goss_linked_channel that lives until `close`. MPI's handles have `messages->request_bytes` bytes.
+ * Local.
+ *
+ * Errors: ARGUMENT (the handles are neither ints nor pointers). */
+GOSS_API goss_status goss_messages_link(goss_messages* messages);
+
 /* Makes a communicator like goss_comm_create, but offers it the caller's MPI (docs/transports.md#mpi). The library
  * calls `messages->open` only if the ranks take transport=mpi, or if all ranks have `progress`. It copies `messages`,
  * whose functions must stay callable until `close`. A shared object that holds `open` then stays loaded, so that MPI
  * can call into the object at its end. If any rank calls goss_comm_create instead, no rank takes transport=mpi.
  * Collective and blocking.
- *
- * Unless `timeout` is set, the communicator's calls wait 30 minutes for a rank that lives.
  *
  * Errors: those of goss_comm_create, and SYSTEM (`open` has failed). */
 GOSS_API goss_status goss_comm_create_over(const goss_bootstrap* bootstrap, const goss_messages* messages,

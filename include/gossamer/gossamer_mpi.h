@@ -286,8 +286,6 @@ static inline const char* goss_mpi_mistake_(MPI_Comm comm) {
  * machines, they also send their messages by MPI, on a communicator of their own.
  * docs/reference/details/threads.md#beside-mpi says what that means for threads and for the end of MPI.
  *
- * Unless `timeout` is set, those calls wait 30 minutes for a rank that lives.
- *
  * Calls goss_comm_check_launcher, so rank 0 warns if the launcher defeats on_failure=continue or shrink.
  *
  * Errors: those of goss_comm_create_over, and ARGUMENT (`mpi_comm` is MPI_COMM_NULL or an intercommunicator, or the

@@ -122,7 +122,6 @@ void log_description(const goss_comm& comm) {
 /// Only rank 0 warns of commas and idle keys, since the ranks have the same keys and make the same calls.
 void complete(goss_comm& comm, std::string_view text, bool by_environment) {
   comm.communicator->log_in(comm.steps.get());
-  comm.communicator->team().engine->name_check().start();
   log_description(comm);
   Config config = comm.communicator->team().config;
   // Many ranks take shortcuts even if they are threads.

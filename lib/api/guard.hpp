@@ -8,6 +8,7 @@
 #include "lib/communicator/average/array_lists.hpp"
 #include "lib/communicator/communicator.hpp"
 #include "lib/config/idle_keys.hpp"
+#include "lib/engine/callers.hpp"
 
 struct goss_comm {
   goss_comm();
@@ -43,6 +44,7 @@ inline goss_status report(Status status, const char* words) noexcept {
 /// Runs `body` and reports what it throws.
 template <typename Body>
 goss_status guard(Body&& body) noexcept {
+  note_caller();
   try {
     body();
     return GOSS_OK;

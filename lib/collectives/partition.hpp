@@ -4,6 +4,7 @@
 #include <span>
 #include <vector>
 
+#include "base/sum_limits.hpp"
 #include "compress/codec.hpp"
 #include "lib/collectives/reducer.hpp"
 

@@ -115,7 +115,6 @@ std::vector<TensorSlot*> Communicator::create_tensors(std::span<Registration> wa
 }
 
 std::vector<TensorSlot*> Communicator::add_tensors(TeamCall& call, std::span<Registration> wanted) {
-  team_->engine->name_check().count_registration();
   std::vector<std::unique_ptr<Tensor>> tensors = registrar_->make_tensors(call, wanted);
   std::vector<TensorSlot*> slots;
   for (std::size_t i = 0; i < tensors.size(); ++i) {

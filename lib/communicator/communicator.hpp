@@ -159,8 +159,7 @@ class Communicator {
       tensors_.cancel_call(slot);
       throw;
     }
-    if (form == Form::non_blocking && team_->config.finishes_at_start)
-      team_->finish_at_start(slot.job, slot.tensor->name());
+    if (form == Form::non_blocking && team_->config.finishes_at_start) team_->finish_at_start(slot.job);
   }
   std::vector<TensorSlot*> add_tensors(TeamCall& call, std::span<Registration> wanted);
   void await(TensorSlot& slot);

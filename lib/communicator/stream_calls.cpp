@@ -35,7 +35,10 @@ void StreamCalls::stop() {
 void StreamCalls::put(TensorSlot& slot, const ProgramArray& data, const ProgramArray& input, void* stream,
                       std::function<void(const DataRefusal&)> start) {
   if (const std::lock_guard lock(mutex_); !thread_.joinable())
-    thread_ = start_thread("for calls on streams", [this] { work(); });
+    thread_ = start_thread("for calls on streams", [this] {
+      note_caller();
+      work();
+    });
   Queue& queue = queue_of(slot);
   Call call;
   call.data = data;

@@ -32,9 +32,8 @@ constexpr std::array kKeys = {
         "With every=N only each Nth call of goss_mix exchanges, and the other calls count local steps. An integer from "
         "1. Above 1 it means outer steps, unless a graph or a method is named. All-reduces and goss_push ignore it."},
     Key{"timeout", "30",
-        "A call fails when a rank has not answered for so many seconds. Above 0, and at most 1000000. In a "
-        "communicator "
-        "from MPI without this key, a rank that lives gets 1800 seconds."},
+        "A call fails when a rank has not answered for so many seconds. Above 0, and at most 1000000. Without this key "
+        "a rank that lives gets 1800 seconds, and the default bounds only the start and the network."},
     Key{"on_failure", "fail",
         "Fault tolerance. fail: a rank's death ends the communicator. continue: gossip goes on among the survivors. "
         "shrink: steps go on among the survivors, and processes may join."},
@@ -90,6 +89,9 @@ constexpr std::array kKeys = {
         "An outer step leaves such a rank out. A number above 2. none: sums only warn, and outer steps take 1000."},
     Key{"empty_loss", "inf",
         "The mean loss if no rank has samples. inf: +Inf, which no test for convergence accepts. zero: 0."},
+    Key{"deadlock_check", "on",
+        "on: ranks that wait for each other in different calls fail within seconds. off: they wait until the timeout, "
+        "for programs in which a new thread may yet make the missing call."},
     Key{"trace", "",
         "With trace=FILE each rank writes a timeline of its calls to FILE.RANK.json, in Chrome's trace format."},
     Key{"outer", "none",
@@ -341,7 +343,8 @@ Config Config::parse(std::string_view text) {
   config.between_neighbours = Spec::parse(config.mixing).name != "mean";
   config.transport = options.text("transport");
   config.timeout_seconds = seconds_of_key(options, "timeout", 0, 1e6);
-  config.call_timeout_seconds = config.timeout_seconds;
+  if (!value_of("timeout", text).empty()) config.call_timeout_seconds = config.timeout_seconds;
+  config.checks_deadlocks = options.choice("deadlock_check", {"on", "off"}) == 0;
   read_failures(options, config);
   config.seed = static_cast<std::uint64_t>(options.integer("seed", 0, INT64_MAX));
   config.progress_thread = options.choice("progress", {"thread", "polling"}) == 0;

@@ -55,9 +55,9 @@ struct Config {
   std::optional<std::uint64_t> staleness;  ///< nothing: goss_pull does not wait
   std::string transport;
   double timeout_seconds = 30;
-  /// Calls wait so long for a rank that lives. This is `timeout_seconds`, except in a communicator from MPI without
-  /// timeout=: see MpiChoice::configuration().
-  double call_timeout_seconds = 30;
+  /// Calls wait so long for a rank that lives. The default is that of PyTorch, and a written timeout= replaces it.
+  double call_timeout_seconds = 30 * 60;
+  bool checks_deadlocks = true;
   bool survives = false;  ///< on_failure=continue: gossip goes on without failed ranks
   bool shrinks = false;   ///< on_failure=shrink: steps go on among the members of a group
   std::string meet;
@@ -90,6 +90,7 @@ struct Config {
   // These four fields follow from the caller's MPI, and not from the text.
   bool own_threads_send = true;    ///< False if MPI takes no calls from the library's threads.
   bool finishes_at_start = false;  ///< In place of a progress thread: see Team::finish_at_start().
+  bool starts_may_block = false;   ///< That may hold for any rank.
   IdleHook idle_hook;
   std::string_view way_to_mpi;  ///< How the user gets transport=mpi, for a warning on a network that needs it.
 

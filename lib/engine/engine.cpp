@@ -176,6 +176,7 @@ bool Engine::start_submitted() {
     to_start_ = job->next;
     job->task.start();
   };
+  has_worked_ = true;
   start_first();
   if (to_start_ == nullptr || batch_.has_enough()) return true;
   const Clock::time_point until = Clock::now() + kStartingTime;
@@ -247,6 +248,7 @@ void Engine::make_ready(Wait& wait) noexcept {
 
 bool Engine::resume_ready() {
   if (ready_first_ == nullptr) return false;
+  has_worked_ = true;
   while (ready_first_ != nullptr) {
     Wait* wait = ready_first_;
     ready_first_ = wait->next_ready_;
@@ -311,6 +313,7 @@ bool Engine::call_handlers() {
   bool busy = false;
   for (std::size_t i = 0; i < handlers_.size() && !has_failed_.load(std::memory_order_relaxed); ++i)
     busy |= handlers_[i]->on_progress();
+  has_worked_ |= busy;
   return busy;
 }
 
@@ -341,6 +344,7 @@ void Engine::idle() {
   if (backoff_.spins(sleeps_at_once)) return;
   const Clock::time_point now = Clock::now();
   check_peers(now);
+  if (check_deadlock(now)) return;
   const Backoff::Action action = backoff_.choose(now, sleeps_at_once, callers_ > 0);
   if (action == Backoff::Action::spin || ready_first_ != nullptr) return;
   if (action == Backoff::Action::sleep) return sleep(backoff_.waited(now));
@@ -437,6 +441,8 @@ void Engine::wait(Job& job) {
   {
     Lock lock(mutex_);
     ++callers_;
+    Waiter waiter{job, waiters_};
+    waiters_ = &waiter;
     while (!job.done.load(std::memory_order_acquire)) {
       if (is_driven_) {
         options_.sleeper->wake();  // The progress thread stops driving when a caller can.
@@ -445,6 +451,9 @@ void Engine::wait(Job& job) {
       }
       as_driver([&] { drive([&job] { return job.done.load(std::memory_order_acquire); }); });
     }
+    Waiter** link = &waiters_;
+    while (*link != &waiter) link = &(*link)->next;
+    *link = waiter.next;
     has_more = --callers_ == 0 && active_jobs_.load() > 0;
   }
   if (has_more) work_available_.notify_one();
@@ -487,7 +496,9 @@ void Engine::progress() {
   drive_unless_driven([this] {
     turn();
     finish_batch();
-    check_peers(Clock::now());
+    const Clock::time_point now = Clock::now();
+    check_peers(now);
+    check_deadlock(now);
   });
 }
 
@@ -578,10 +589,6 @@ void Engine::mind_long_waits(Clock::time_point now) {
   if (callers_ > 0 && (is_caller_interrupted || is_interrupted())) {
     return fail_all({rank(), Status::peer, sentence("rank ", rank(), " was interrupted in ", silence->call.title())});
   }
-  if (detector_ != nullptr && active_jobs_ <= 1) {  // The end of another call may wake a parked thread.
-    if (const std::optional<Failure> mismatch = name_check_.check(*silence, *detector_, now))
-      return fail_all(*mismatch);
-  }
   const auto whom = [&] {
     const std::uint64_t step = program_step_.load(std::memory_order_relaxed);
     const std::string where = silence->call.title() + (step == kNoStep ? "" : sentence(", step ", step));
@@ -596,6 +603,55 @@ void Engine::mind_long_waits(Clock::time_point now) {
   long_wait_.begin(silence->since);
   long_wait_.remind(whom, now);
 }
+
+// ---- Deadlocks -----------------------------------------------------------------------------------------------------
+
+/// Returns whether a marker has been sent.
+bool Engine::check_deadlock(Clock::time_point now) {
+  if (std::exchange(has_worked_, false)) deadlock_check_.note_work(now);
+  if (!deadlock_check_.is_due(now)) return false;
+  if (!is_quiet()) {
+    deadlock_check_.note_work(now);
+    return false;
+  }
+  const auto stuck_in = [this]() -> std::optional<std::string> {
+    if (!options_.ends_deadlocks || !blocked_callers_.are_all() || blocked_callers() == 0) return std::nullopt;
+    const Call* newest = &waiting_->call_;
+    for (const Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
+      if (wait->call_.begun() > newest->begun()) newest = &wait->call_;
+    }
+    return newest->title();
+  };
+  if (!deadlock_check_.advance(stuck_in)) return false;
+  if (const std::optional<Failure> deadlock = deadlock_check_.deadlock()) fail_all(*deadlock);
+  return true;
+}
+
+bool Engine::has_work() const noexcept {
+  return has_worked_ || submitted_.load() != nullptr || to_start_ != nullptr || ready_first_ != nullptr ||
+         finished_ != nullptr || !batch_.empty() || schedule_.has_waiting_parts();
+}
+
+/// A call that all ranks have joined ends by itself, however slow a link is. So does a wait for a GPU.
+bool Engine::is_quiet() const noexcept {
+  const bool is_asked = (options_.ends_deadlocks && callers_ > 0) || options_.starts_may_block;
+  if (!is_asked || waiting_ == nullptr || has_work() || has_failed_ || !lost_peers_.empty()) return false;
+  for (const Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
+    if (!wait->call_.awaits_ranks() || wait->in_doubt()) return false;
+  }
+  const auto is_arriving = [this](int peer) { return endpoint_->received_from(peer).is_partial && !failed(peer); };
+  return VirtualTime::active() == nullptr && std::ranges::none_of(handlers_, &ProgressHandler::must_poll) &&
+         std::ranges::none_of(deadlock_check_.peers(), is_arriving);
+}
+
+int Engine::blocked_callers() const {
+  const Lock lock(mutex_);
+  int count = 0;
+  for (const Waiter* each = waiters_; each != nullptr; each = each->next) count += each->job.done ? 0 : 1;
+  return count;
+}
+
+// ---- News of failures ----------------------------------------------------------------------------------------------
 
 /// Adds to the time that news take without delay the time for some hops on which packets have to be sent again.
 Clock::duration Engine::with_delays(Clock::duration interval) const noexcept {

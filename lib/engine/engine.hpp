@@ -18,9 +18,10 @@
 #include "base/mutex.hpp"
 #include "base/task.hpp"
 #include "lib/engine/backoff.hpp"
+#include "lib/engine/callers.hpp"
+#include "lib/engine/deadlock_check.hpp"
 #include "lib/engine/flight.hpp"
 #include "lib/engine/message_memory.hpp"
-#include "lib/engine/name_check.hpp"
 #include "lib/engine/schedule.hpp"
 #include "lib/engine/sleeper.hpp"
 #include "lib/engine/slot_pool.hpp"
@@ -88,6 +89,9 @@ class Engine {
     Log log{0, LogLevel::error};  ///< It takes the lines about long waits.
     /// Runs before any call ends because the communicator or another rank has failed. It must not throw.
     std::function<void()> before_calls_fail = [] {};
+    int ranks = 1;
+    bool ends_deadlocks = false;    ///< See Config::checks_deadlocks.
+    bool starts_may_block = false;  ///< Some rank may wait in Team::finish_at_start(), and ask are_all_ranks_quiet().
   };
   /// The first three arguments outlive the engine. `detector` is null where ranks are threads of one process.
   Engine(MessageMemory& memory, Endpoint& endpoint, FailureDetector* detector, const Options& options);
@@ -135,8 +139,6 @@ class Engine {
   /// The same for an error of this rank.
   void abort(const Error& own) noexcept;
 
-  [[nodiscard]] NameCheck& name_check() noexcept { return name_check_; }
-
   /// The lines about long waits name this step.
   void set_program_step(std::uint64_t step) noexcept { program_step_.store(step, std::memory_order_relaxed); }
 
@@ -183,9 +185,13 @@ class Engine {
   /// A job runs so many tasks side by side, from now on or no longer.
   void add_parallel_tasks(std::size_t count) noexcept { parallel_tasks_ += count; }
   void remove_parallel_tasks(std::size_t count) noexcept { parallel_tasks_ -= count; }
+  /// Says which further ranks the endpoint reaches. All ranks call this equally often.
+  void add_peers(std::span<const int> peers) { deadlock_check_.add_peers(peers); }
   /// Goes on with an endpoint that passes on to the present endpoint, and reaches further ranks. It must outlive the
   /// engine.
   void switch_to(Endpoint& endpoint);
+  /// Whether nothing can happen on any rank until some rank makes a further call.
+  [[nodiscard]] bool are_all_ranks_quiet() const noexcept { return !has_work() && deadlock_check_.are_all_quiet(); }
   void add_handler(ProgressHandler& handler) { handlers_.push_back(&handler); }
   void remove_handler(ProgressHandler& handler) { std::erase(handlers_, &handler); }
   /// Ends the communicator: every job, also a later one, fails with `failure`, and so do those of all other ranks.
@@ -207,6 +213,11 @@ class Engine {
   friend class Schedule;
 
   class Driving;
+  /// A thread is in wait().
+  struct Waiter {
+    const Job& job;
+    Waiter* next;
+  };
 
   Task run_job(CoroutineHome& home, Job& job, Task body);  // `home` keeps the coroutine's frame.
   void end_with(Job& job, const Error& error) noexcept;
@@ -238,6 +249,10 @@ class Engine {
 
   void check_peers(Clock::time_point now);
   void mind_long_waits(Clock::time_point now);
+  bool check_deadlock(Clock::time_point now);
+  [[nodiscard]] bool has_work() const noexcept;
+  [[nodiscard]] bool is_quiet() const noexcept;
+  [[nodiscard]] int blocked_callers() const;
   [[nodiscard]] Clock::duration with_delays(Clock::duration interval) const noexcept;
   void read_detector();
   void on_failure(const Failure& failure);
@@ -267,6 +282,7 @@ class Engine {
   bool is_driven_ GOSSAMER_GUARDED_BY(mutex_) = false;                // Exactly one thread drives while it is true.
   std::optional<Failure> fatal_failure_ GOSSAMER_GUARDED_BY(mutex_);  // Once it is set, it never changes.
   std::vector<int> failed_ranks_ GOSSAMER_GUARDED_BY(mutex_);
+  Waiter* waiters_ GOSSAMER_GUARDED_BY(mutex_) = nullptr;
 
   // Writing these members needs the mutex. The driving thread reads them without it.
   // Order of memory: the mutex hands over the submitted jobs, and all that one driving thread leaves to the next. A
@@ -294,8 +310,6 @@ class Engine {
   std::atomic<bool> is_awaited_outside_{false};
   std::atomic<bool> announces_failures_{true};
 
-  NameCheck name_check_;
-
   // Only the driving thread uses these members.
   Job* to_start_ = nullptr;  // The oldest job is the first.
   Wait* waiting_ = nullptr;  // The newest wait is the first.
@@ -318,6 +332,9 @@ class Engine {
   LongWait long_wait_{options_.log, options_.call_timeout_seconds};
   Clock::time_point last_minded_{};  // mind_long_waits() last did its work then.
   Backoff backoff_{options_.shares_host, options_.has_core};
+  bool has_worked_ = true;  // A job or a handler has run since check_deadlock() last looked.
+  DeadlockCheck deadlock_check_{*this, options_.ranks};
+  BlockedCallers blocked_callers_{options_.tag_salt, [this] { return blocked_callers(); }};
 
   Fd epoll_;
   std::jthread progress_;

@@ -80,6 +80,7 @@ class Schedule {
 
   /// To be called every few milliseconds. `silent`: no message has moved since the last time.
   void check(Clock::time_point now, bool silent) noexcept;
+  [[nodiscard]] bool has_waiting_parts() const noexcept { return !waiting_.empty(); }
   /// To be called before the first part.
   void set_round_trip(Clock::duration to_neighbours) noexcept { round_trip_ = to_neighbours; }
   [[nodiscard]] Clock::duration round_trip() const noexcept { return round_trip_; }

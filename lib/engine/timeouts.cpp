@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "lib/engine/call.hpp"
-#include "lib/engine/name_check.hpp"
 
 namespace gossamer {
 namespace {
@@ -15,12 +14,6 @@ constexpr auto kUndrivenGap = std::chrono::seconds(1);
 // So often a rank looks for long messages, and reports the progress of long calls.
 constexpr int kLooksPerTimeout = 4;
 constexpr Clock::time_point kNoAnswer = Clock::time_point::max();
-
-/// Where several threads may register tensors, only the timeout shows that the names differ. See NameCheck.
-bool do_all_register(const Roll& roll, int ranks) {
-  const auto registers = [](const auto& answer) { return is_named_registration(answer.second); };
-  return std::cmp_equal(roll.size(), ranks) && std::ranges::all_of(roll, registers);
-}
 
 }  // namespace
 
@@ -125,7 +118,8 @@ std::optional<Failure> Timeouts::call_roll(const Wait* overdue, Clock::time_poin
   if (overdue == nullptr || now - roll_answered_ < 3 * interval) return std::nullopt;
   const std::optional<Minority> minority = minority_of(detector_->roll(), detector_->size());
   if (!minority || !overdue->call_.awaits_ranks()) return blame_peer(*overdue, now);
-  if (do_all_register(detector_->roll(), detector_->size())) return mismatch_of_names(*minority);
+  const bool is_whole = std::cmp_equal(detector_->roll().size(), detector_->size());
+  if (is_whole && are_all_registrations(detector_->roll())) return mismatch_of_names(*minority);
   return Failure{minority->lowest_rank, Status::timeout,
                  sentence(minority->sentence, ": no answer for ", time_waited(*overdue, now))};
 }

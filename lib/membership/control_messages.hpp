@@ -13,10 +13,9 @@
 namespace gossamer::control_wire {
 
 /// The kinds 1 and 2 are those of RankHandshakes. Only the receiver's kernel answers a ping.
-enum Kind : std::uint32_t { news = 3, farewell = 4, answer = 5, progress = 6, blob = 7, ping = 8, registration = 9 };
+enum Kind : std::uint32_t { news = 3, farewell = 4, answer = 5, progress = 6, blob = 7, ping = 8 };
 
-/// A rank answers a roll call with the call that it is in. A `registration` has the same form, with the number of the
-/// registration in place of that of the roll call.
+/// A rank answers a roll call with the call that it is in.
 struct Answer {
   std::uint32_t roll_call = 0;  ///< Roll calls are numbered.
   std::int32_t rank = 0;

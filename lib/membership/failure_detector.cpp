@@ -212,9 +212,6 @@ void FailureDetector::read_frames(Neighbour& neighbour) {
       neighbour.farewell = Clock::now();
     } else if (frame->kind == control_wire::answer) {
       take_answer(frame->payload, neighbour);
-    } else if (frame->kind == control_wire::registration) {
-      const control_wire::Answer told = control_wire::decode_answer(frame->payload, size_);
-      registrations_[neighbour.rank] = {told.roll_call, told.call};
     } else if (frame->kind == control_wire::progress) {
       take_report(frame->payload, neighbour);
     } else if (frame->kind == control_wire::blob && neighbour.awaited != nullptr) {
@@ -271,10 +268,6 @@ void FailureDetector::take_answer(Bytes payload, const Neighbour& from) {
   if (answer.roll_call > roll_calls_) roll_.clear();
   roll_calls_ = answer.roll_call;
   if (roll_.emplace(answer.rank, answer.call).second) send_to_all(control_wire::answer, payload, &from);
-}
-
-void FailureDetector::tell_registration(std::uint32_t number, const std::string& title) {
-  send_to_all(control_wire::registration, control_wire::encode(control_wire::Answer{number, rank_, title}), nullptr);
 }
 
 void FailureDetector::send_to_all(std::uint32_t kind, Bytes payload, const Neighbour* except) {

@@ -28,6 +28,12 @@ struct Failure {
   std::string sentence;          ///< goss_last_error() says this. At most kLongestSentence bytes of it are sent.
 };
 
+/// The failure of ranks that register different names.
+inline Failure mismatch_of_names(const Minority& minority) {
+  return {minority.lowest_rank, Status::mismatch,
+          minority.sentence + ": register the same names in the same order on all ranks"};
+}
+
 /// A FailureDetector keeps control connections to the neighbours in the graph. They are TCP for any transport,
 /// show that a rank is alive, and carry news of failures. When a process ends, by exit or kill −9, its neighbours
 /// notice at once, since its kernel closes the connections; when a host vanishes, within 10 seconds (`kVanishedSeconds`
@@ -96,16 +102,6 @@ class FailureDetector {
   /// The answers to the last roll call. If there are any, this rank should answer, too.
   [[nodiscard]] const Roll& roll() const noexcept { return roll_; }
 
-  /// A rank has waited for long in a registration. Registrations are numbered from 1.
-  struct LongRegistration {
-    std::uint32_t number = 0;
-    std::string title;
-  };
-  /// Tells the neighbours of such a registration. They do not pass that on.
-  void tell_registration(std::uint32_t number, const std::string& title);
-  /// What each neighbour has last told, by rank.
-  [[nodiscard]] const std::map<int, LongRegistration>& registrations() const noexcept { return registrations_; }
-
   [[nodiscard]] int size() const noexcept { return size_; }
   /// The network device by which this rank has reached a neighbour or spare, see local_device().
   [[nodiscard]] std::string device_to(int rank) const;
@@ -160,7 +156,6 @@ class FailureDetector {
   std::deque<Failure> news_;           // not yet returned by poll()
   std::uint32_t roll_calls_ = 0;       // begun so far, by any rank
   Roll roll_;
-  std::map<int, LongRegistration> registrations_;
   std::uint32_t reports_ = 0;  // of progress, by any rank
   std::optional<Clock::time_point> progress_;
 };

@@ -48,4 +48,12 @@ std::optional<Minority> minority_of(const Roll& roll, int ranks) {
   return minority;
 }
 
+bool is_named_registration(std::string_view title) noexcept {
+  return title.starts_with("registration of '");
+}
+
+bool are_all_registrations(const Roll& roll) noexcept {
+  return std::ranges::all_of(roll, [](const auto& answer) { return is_named_registration(answer.second); });
+}
+
 }  // namespace gossamer

@@ -3,6 +3,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 
 namespace gossamer {
 
@@ -17,5 +18,9 @@ struct Minority {
 
 /// Nothing if all ranks on the roll are in the same call. `ranks`: how many there are, also those not on the roll.
 std::optional<Minority> minority_of(const Roll& roll, int ranks);
+
+/// Whether a call with this title registers a tensor by its name.
+[[nodiscard]] bool is_named_registration(std::string_view title) noexcept;
+[[nodiscard]] bool are_all_registrations(const Roll& roll) noexcept;
 
 }  // namespace gossamer

@@ -63,7 +63,9 @@ std::vector<int> unconnected_peers(const Team& team, std::span<const int> wanted
 }
 
 /// This is a coroutine, since only the driving thread may touch the engine's endpoint and the failure detector.
-Task take_connections(CoroutineHome& /*home*/, const Team& team, FailureDetector* detector) {
+Task take_connections(CoroutineHome& /*home*/, const Team& team, FailureDetector* detector,
+                      std::span<const int> peers) {
+  team.engine->add_peers(peers);
   team.engine->switch_to(*team.further_endpoints.back());
   if (detector != nullptr) team.failure_detector->adopt(*detector);
   co_return;
@@ -97,7 +99,7 @@ void connect_further(TeamCall& call, std::span<const int> wanted, std::string_vi
   team.further_endpoints.push_back(std::make_unique<JoinedEndpoints>(team, std::move(added.endpoint), peers));
   team.further_peers.insert(team.further_peers.end(), peers.begin(), peers.end());
   CoroutineHome home;
-  team.engine->run(home, take_connections(home, team, added.detector.get()));
+  team.engine->run(home, take_connections(home, team, added.detector.get(), peers));
 }
 
 }  // namespace gossamer

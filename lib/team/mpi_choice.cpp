@@ -58,14 +58,6 @@ std::string mpi_remark_on(MpiReason reason) {
   return reason == MpiReason::named ? "" : sentence(", since ", kReasons[static_cast<std::size_t>(reason)]);
 }
 
-/// MPI programs expect a call to wait for a rank that computes, and PyTorch waits for 30 minutes.
-Config parse_for_mpi(std::string_view text) {
-  constexpr double kCallTimeoutSeconds = 30 * 60;
-  Config config = Config::parse(text);
-  if (Config::value_of("timeout", text).empty()) config.call_timeout_seconds = kCallTimeoutSeconds;
-  return config;
-}
-
 constexpr std::string_view kWhyPolling =
     "progress=polling, since messages go by MPI, whose thread level is below MPI_THREAD_MULTIPLE";
 
@@ -86,7 +78,7 @@ MpiChoice::MpiChoice(Bootstrap& bootstrap, const goss_messages& messages, std::s
     : is_offered_(true) {
   double timeout_seconds = 0;
   const std::vector<MpiVote> votes = all_or_none<MpiVote>(bootstrap, [&](MpiVote& mine) {
-    const Config parsed = parse_for_mpi(config);
+    const Config parsed = Config::parse(config);
     timeout_seconds = parsed.call_timeout_seconds;
     mine.allows_own_threads = messages.threads == GOSS_THREAD_MULTIPLE && messages.is_simulated == 0;
     mine.has_progress = messages.progress != nullptr && messages.is_simulated == 0 && bootstrap.size() > 1;
@@ -105,7 +97,10 @@ MpiChoice::MpiChoice(Bootstrap& bootstrap, const goss_messages& messages, std::s
     }
     return;
   }
-  forbids_own_threads_ = !std::ranges::all_of(votes, &MpiVote::allows_own_threads);
+  const auto first_without_threads = std::ranges::find(votes, false, &MpiVote::allows_own_threads);
+  if (first_without_threads != votes.end())
+    first_without_threads_ = static_cast<int>(first_without_threads - votes.begin());
+  forbids_own_threads_ = !votes[static_cast<std::size_t>(bootstrap.rank())].allows_own_threads;
   const mpi::EndpointSettings settings{
       .network = messages.is_simulated != 0 ? mpi::Network::rdma : network_of_mpi(),
       .remark = sentence(mpi_remark_on(reason), forbids_own_threads_ ? sentence("\n  ", kWhyPolling) : "")};
@@ -114,7 +109,7 @@ MpiChoice::MpiChoice(Bootstrap& bootstrap, const goss_messages& messages, std::s
 }
 
 Config MpiChoice::configuration(std::string_view text, int rank) const {
-  Config config = is_offered_ ? parse_for_mpi(text) : Config::parse(text);
+  Config config = Config::parse(text);
   if (const Spec transport = Spec::parse(config.transport); transport.name == "mpi") {
     static_cast<void>(Options("transport mpi", transport, {}));  // It refuses all keys.
     if (!is_offered_) {
@@ -126,8 +121,9 @@ Config MpiChoice::configuration(std::string_view text, int rank) const {
   config.idle_hook = idle_hook_;
   const MpiObstacle own = config.survives || config.shrinks ? MpiObstacle::on_failure : MpiObstacle::not_offered;
   config.way_to_mpi = is_offered_ ? way_to_mpi_ : way_around(own);
+  config.starts_may_block = first_without_threads_.has_value();
   if (!forbids_own_threads_) return config;
-  if (rank == 0 && config.progress_thread) {
+  if (rank == first_without_threads_ && config.progress_thread) {
     const Log log(rank, config.log);
     const bool is_expected = Spec::parse(config.transport).name == "mpi" && Config::value_of("progress", text).empty();
     is_expected ? log.info(kWhyPolling) : log.warn(kWhyPolling, "; progress=polling spares this warning");

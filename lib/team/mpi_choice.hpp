@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -30,13 +31,14 @@ class MpiChoice {
   MpiChoice(Bootstrap& bootstrap, const goss_messages& messages, std::string_view config,
             FunctionRef<MpiReason()> of_host);
 
-  /// Parses the configuration, leaves out the threads that MPI does not allow, and gives late ranks of an MPI program
-  /// more time. Throws `argument` as Config::parse() does, and for transport=mpi if the caller offers no MPI.
+  /// Parses the configuration, and leaves out the threads that MPI does not allow.
+  /// Throws `argument` as Config::parse() does, and for transport=mpi if the caller offers no MPI.
   [[nodiscard]] Config configuration(std::string_view text, int rank) const;
 
  private:
   bool is_offered_ = false;
-  bool forbids_own_threads_ = false;
+  bool forbids_own_threads_ = false;  // on this rank
+  std::optional<int> first_without_threads_;
   std::string_view way_to_mpi_;  // It is empty unless a rank that offers MPI has refused it.
   IdleHook idle_hook_;
 };

@@ -37,40 +37,28 @@ void Team::disconnect() noexcept {
   endpoint.reset();
 }
 
-/// The silent rank may be late. Or it starts this call only after this rank's next call: then it must not reach its own
-/// timeout first, and the program must not stall in every call.
-///
-/// Notices tell whether ranks start their calls in different orders. A rank that waits shows its neighbours the call's
-/// number and tensor. If a neighbour shows that number with another tensor, or has given up, waiting is of no use.
-void Team::finish_at_start(Job& job, std::string_view tensor) const {
+/// The silent rank may be late. Or it starts this call only after this rank's next call, and then all ranks fall quiet.
+/// If that next call is one of MPI, only the time tells, and the silent rank must not reach its own timeout first.
+void Team::finish_at_start(Job& job) const {
   constexpr double kQuietSeconds = 10;
-  constexpr std::uint64_t kWaitsNoMore = 0;
-  constexpr std::uint64_t kHasGivenUp = UINT64_MAX;
   if (has_stalled_at_start_) return;
-  const std::uint64_t number = ++calls_at_start_;
   const TimeBlocked::Span blocked(observations->blocked);
   const double longest = 0.75 * config.call_timeout_seconds;
   const double quiet = std::min(longest / 2, kQuietSeconds);
-  const std::optional<int> late = engine->wait_while_answered(job, quiet);
+  bool do_orders_differ = false;
+  const auto is_hopeless = [&] { return do_orders_differ |= engine->are_all_ranks_quiet(); };
+  const std::optional<int> late = engine->wait_while_answered(job, quiet, false, is_hopeless);
   if (!late) return;
-  if (!has_warned_at_start_.exchange(true)) {
+  if (!do_orders_differ && !has_warned_at_start_.exchange(true)) {
     log.warn("rank ", *late, " has not joined a non-blocking call within ", quiet, " s. The call waits up to ", longest,
              " s, since messages go by MPI, which allows no progress thread. If that rank first needs this rank's ",
-             "next call, write progress=polling, or ask MPI for MPI_THREAD_MULTIPLE");
+             "next call of MPI, write progress=polling, or ask MPI for MPI_THREAD_MULTIPLE");
   }
-  const std::uint64_t mine = number << 32 | Tag::id_of(tensor);
-  const auto disagrees = [&](std::uint64_t theirs) {
-    return theirs == kHasGivenUp || (theirs >> 32 == number && theirs != mine);
-  };
-  const auto do_orders_differ = [&] { return std::ranges::any_of(endpoint->notices(), disagrees); };
-  endpoint->post_notice(mine);
-  const bool gives_up = engine->wait_while_answered(job, longest - quiet, false, do_orders_differ).has_value();
-  endpoint->post_notice(gives_up ? kHasGivenUp : kWaitsNoMore);
-  if (!gives_up) return;
+  if (!do_orders_differ && !engine->wait_while_answered(job, longest - quiet, false, is_hopeless)) return;
   has_stalled_at_start_ = true;
   log.warn("from now on non-blocking calls return at once, and move only inside goss_ functions. So all ranks must ",
            "wait for a call before a blocking MPI call, or all after it",
-           do_orders_differ() ? ". A neighbour has started another call, or has stopped waiting" : "");
+           do_orders_differ ? ". The ranks start their calls in different orders" : "");
 }
 
 void Team::abandon(Job& job) const noexcept try {

@@ -55,7 +55,7 @@ class Team {
 
   /// Under Config::finishes_at_start nothing moves between the program's calls. A rank might then wait in MPI for a
   /// rank that waits for this job. So the caller of a non-blocking call does the job at once.
-  void finish_at_start(Job& job, std::string_view tensor) const;
+  void finish_at_start(Job& job) const;
   /// Waits for the job while other ranks answer, and otherwise ends the team.
   void abandon(Job& job) const noexcept;
 
@@ -144,8 +144,7 @@ class Team {
   mutable std::mutex graph_mutex_;
   mutable std::unique_ptr<Topology> mix_graph_;  // graph_mutex_ guards it. Most programs never need it.
 
-  // Order of memory: these three publish no data, and need no order.
-  mutable std::atomic<std::uint32_t> calls_at_start_{0};
+  // Order of memory: these two publish no data, and need no order.
   mutable std::atomic<bool> has_warned_at_start_{false};
   mutable std::atomic<bool> has_stalled_at_start_{false};
   mutable std::mutex team_call_mutex_;  // A TeamCall holds this mutex, and counts itself in the next field.

@@ -383,10 +383,18 @@ void TeamBuilder::start_engine(const std::vector<int>& neighbours) {
       .threads = threads,
       .idle_hook = config_.idle_hook,
       .log = log_of_waits(team_.log, team_.rank, team_.size),
-      .before_calls_fail = [host = team_.host.get()] {
-        if (host != nullptr) host->withdraw();
-      }};
+      .before_calls_fail =
+          [host = team_.host.get()] {
+            if (host != nullptr) host->withdraw();
+          },
+      .ranks = team_.size,
+      .ends_deadlocks = config_.checks_deadlocks,
+      .starts_may_block = config_.starts_may_block};
   team_.engine = std::make_unique<Engine>(team_.message_memory, *team_.endpoint, team_.failure_detector.get(), options);
+  std::set<int> peers(neighbours.begin(), neighbours.end());
+  std::ranges::copy(team_.shortcuts.peers(), std::inserter(peers, peers.end()));
+  peers.erase(team_.rank);
+  team_.engine->add_peers(std::vector(peers.begin(), peers.end()));  // No thread drives before the first call.
 }
 
 void TeamBuilder::mind_nccl_between_hosts() {

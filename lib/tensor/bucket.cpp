@@ -105,8 +105,8 @@ Task Bucket::exchange(Plan& plan, Member& member, SumRequest request, Kind kind)
     } catch (...) {
       request_.transcript = nullptr;  // The other members may yet start the vector's call, which outlives this call.
       const Error error = current_error();
-      if (error.status() != Status::timeout || arrived_ == 0) throw;
-      fail(Status::timeout, error.what(), ". Under granularity=", is_bundle ? "bundle " : "model ", members_.size(),
+      if ((error.status() != Status::timeout && error.status() != Status::mismatch) || arrived_ == 0) throw;
+      fail(error.status(), error.what(), ". Under granularity=", is_bundle ? "bundle " : "model ", members_.size(),
            " tensors travel together, and rank ", team_.rank, " has begun calls on ", arrived_,
            ": start non-blocking calls on all of them before the first wait, or leave granularity= out");
     }

@@ -3,8 +3,10 @@
 The program ends by close, forget, finalize, raise, interrupt, finally or codec. Each rank prints "ok"."""
 
 import atexit
+import os
 import signal
 import sys
+import threading
 import time
 
 import mpi4py
@@ -32,6 +34,12 @@ ranks.Send(numpy.full(1, 7.0), (ranks.rank + 1) % ranks.size)
 any_message.Wait()
 assert own[0] == 7
 
+# The first allreduce() of mpi4py holds the interpreter's lock while it waits, and the messages must move meanwhile.
+request = comm.iallreduce(numpy.ones(1 << 20))
+if ranks.rank == 0:
+    request.wait()
+assert ranks.allreduce(1) == request.wait()[-1] == ranks.size
+
 # Rank 1 comes to the barrier only when it has a strided message, which MPI packs piece by piece on rank 0.
 with gossamer.Comm("transport=tcp", ranks) as beside:
     field, face = numpy.full(1 << 18, float(ranks.rank)), MPI.DOUBLE.Create_vector(1 << 17, 1, 2).Commit()
@@ -48,22 +56,16 @@ elif ending == "finalize":
     MPI.Finalize()
     comm.close()
 elif ending == "interrupt":
-
-    class Interrupting(dict):
-        """Ctrl-C comes while the library polls MPI."""
-
-        def __getitem__(self, key):
-            signal.raise_signal(signal.SIGINT)
-
-    brief = gossamer.Comm("transport=mpi node=off timeout=2", ranks)
+    interrupted = gossamer.Comm("transport=mpi node=off", ranks)
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    channel = list(gossamer._core.mpi._channels.values())[-1]
-    channel.requests = Interrupting(channel.requests)
-    try:
-        brief.barrier()
-        sys.exit("the barrier has not been interrupted")
-    except KeyboardInterrupt:
-        pass
+    if ranks.rank == 0:
+        threading.Timer(0.5, os.kill, (os.getpid(), signal.SIGINT)).start()
+        try:
+            interrupted.barrier()
+            sys.exit("a barrier has ended without the other ranks")
+        except KeyboardInterrupt:
+            pass
+    ranks.Barrier()
 elif ending == "finally":
     patient = gossamer.Comm("timeout=100000", ranks)
     try:
@@ -84,7 +86,7 @@ elif ending == "codec":  # The codec fails on rank 1, which keeps its communicat
         comm.tensor("t", values, codec="own").allreduce(values)
         sys.exit("a sum has ended without rank 1")
     except gossamer.Error as error:
-        assert "ZeroDivisionError" in str(error) if comm.rank == 1 else isinstance(error, gossamer.PeerError), error
+        assert "ZeroDivisionError" in str(error) and isinstance(error, gossamer.ArgumentError), error
     ranks.Barrier()
 elif ending == "raise":
     if comm.rank == 0:

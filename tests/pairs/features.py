@@ -78,6 +78,7 @@ KEYS = {
     "staleness": Carries("2", "steps", troubles.DEPARTURE),
     "secret_file": Carries("{input}/secret", "end", troubles.STRANGER),
     "job": Unseen("pairs", "concerns only processes that look for each other"),
+    "deadlock_check": Unseen("off", "concerns only programs whose ranks make different calls"),
     "port": Unseen("29700", "concerns only processes that look for each other"),
     "empty_loss": Unseen("zero", "concerns only a call in which no rank has samples"),
     "purpose": Unseen("auto", "only chooses the defaults of other keys"),

@@ -36,7 +36,7 @@ std::shared_ptr<Carrier> mpi_carrier(const goss_messages& messages, int rank, do
 
 IdleHook mpi_progress(goss_messages messages) {
   // Unless the messages go by MPI, the program need not serialize its other threads' calls with its calls of MPI.
-  // Python's adapters wait on threads of their own, which must not stop for the interpreter's lock.
+  // Python's adapters wait on threads of their own, of which the program knows nothing.
   if (messages.threads == GOSS_THREAD_SERIALIZED || messages.needs_threads != 0)
     messages.threads = GOSS_THREAD_FUNNELED;
   return IdleHook([channel = mpi::Channel::open(messages, 0)] { channel->make_progress(); });

@@ -66,7 +66,7 @@ std::shared_ptr<Channel> Channel::open(const goss_messages& messages, double tim
   return {channel.get(), [channel](Channel*) { channel->release(); }};
 }
 
-/// A poll that takes long is followed by a pause as long: Python's poll may have waited for the interpreter's lock.
+/// A poll that takes long is followed by a pause as long: it may have waited for a lock that the program needs.
 void Channel::make_progress() noexcept {
   constexpr Clock::duration kShortestPause = std::chrono::microseconds(20);
   const std::unique_lock lock(mutex_, std::try_to_lock);

@@ -46,8 +46,6 @@ class MpiEndpoint final : public Endpoint, private PacketHandler {
   void halt() noexcept override { linger_seconds_ = 0; }
   void announce_failure(Bytes cause) noexcept override;
   [[nodiscard]] Bytes cause_of(int peer) const noexcept override;
-  void post_notice(std::uint64_t notice) override;
-  [[nodiscard]] std::vector<std::uint64_t> notices() const override;
   [[nodiscard]] Received received_from(int peer) const noexcept override;
   std::optional<int> take_lost_peer() noexcept override;
   [[nodiscard]] std::string_view failure() const noexcept override { return failure_; }
@@ -183,21 +181,6 @@ void MpiEndpoint::announce_failure(Bytes cause) noexcept {
 Bytes MpiEndpoint::cause_of(int peer) const noexcept {
   const auto found = peers_.find(peer);
   return found == peers_.end() ? Bytes() : found->second.cause;
-}
-
-void MpiEndpoint::post_notice(std::uint64_t notice) {
-  const std::unique_lock lock = channel_.lock();
-  if (!failure_.empty() || !channel_.obstacle().empty()) return;
-  try {
-    packets_.post_notice(notice);
-  } catch (const std::exception& error) {
-    failure_ = error.what();  // The next progress() fails all transfers.
-  }
-}
-
-std::vector<std::uint64_t> MpiEndpoint::notices() const {
-  const std::unique_lock lock = channel_.lock();
-  return packets_.notices();
 }
 
 Received MpiEndpoint::received_from(int peer) const noexcept {

@@ -9,8 +9,7 @@ namespace gossamer::mpi {
 namespace {
 
 constexpr std::uint64_t kFarewellOffset = UINT64_MAX;
-constexpr std::uint64_t kFailedTag = 1;                  // of a farewell
-constexpr std::uint64_t kNoticeOffset = UINT64_MAX - 1;  // The head's tag is the notice.
+constexpr std::uint64_t kFailedTag = 1;  // of a farewell
 
 }  // namespace
 
@@ -53,19 +52,6 @@ bool Packets::poll(PacketHandler* handler, bool block) {
     receive_held_pieces(handler);
   }
   return has_moved;
-}
-
-void Packets::post_notice(std::uint64_t notice) {
-  if (has_said_farewell_) return;
-  for (const auto& [rank, peer] : peers_) send(rank, {.tag = notice, .offset = kNoticeOffset}, {});
-}
-
-std::vector<std::uint64_t> Packets::notices() const {
-  std::vector<std::uint64_t> all;
-  for (const auto& [rank, peer] : peers_) {
-    if (peer.notice) all.push_back(*peer.notice);
-  }
-  return all;
 }
 
 void Packets::say_farewell(std::optional<Bytes> cause) {
@@ -137,9 +123,7 @@ void Packets::hand_over(Peer& peer, PacketHandler* handler) {
     const Packet& packet = peer.in.front();
     const Head head = packet.head();
     const Bytes piece = packet.long_piece.empty() ? Bytes(packet.front).subspan(sizeof head) : packet.long_piece;
-    if (head.offset == kNoticeOffset) {
-      peer.notice = head.tag;
-    } else if (handler != nullptr && head.offset == kFarewellOffset) {
+    if (handler != nullptr && head.offset == kFarewellOffset) {
       handler->on_farewell(peer.rank, head.tag == kFailedTag ? std::optional(piece.first(head.bytes)) : std::nullopt);
     } else if (handler != nullptr) {
       handler->on_packet(peer.rank, head, piece.first(head.bytes));
@@ -147,9 +131,8 @@ void Packets::hand_over(Peer& peer, PacketHandler* handler) {
     recycle_first(peer.in);
   }
   while (!peer.out.empty() && peer.out.front().requests == 0) {
-    const bool is_notice = peer.out.front().head().offset == kNoticeOffset;
     recycle_first(peer.out);
-    if (handler != nullptr && !is_notice) handler->on_sent(peer.rank);
+    if (handler != nullptr) handler->on_sent(peer.rank);
   }
 }
 

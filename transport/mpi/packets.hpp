@@ -70,9 +70,6 @@ class Packets {
   void send(int peer, const Head& head, Bytes piece);
   /// Returns whether any request has completed. Without a handler the packets are dropped.
   bool poll(PacketHandler* handler, bool block);
-  /// See Endpoint::post_notice(). The handler does not hear of these packets. After the farewell none is sent.
-  void post_notice(std::uint64_t notice);
-  [[nodiscard]] std::vector<std::uint64_t> notices() const;
   /// Sends the last packet to every peer. A failure's `cause` has at most kShortBytes. A second call does nothing.
   void say_farewell(std::optional<Bytes> cause = std::nullopt);
   /// Cancels the receives that wait for heads. Nothing may be called afterwards.
@@ -101,7 +98,6 @@ class Packets {
     Queue in;
     Queue out;
     Packet* listening = nullptr;  // This packet waits for the next head. It is the last one of `in`.
-    std::optional<std::uint64_t> notice;
   };
 
   Packet& append(Queue& queue, Peer& peer);

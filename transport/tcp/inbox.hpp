@@ -21,7 +21,9 @@ class Inbox {
   void arrived(Message& message, std::size_t length) noexcept;
   /// Bytes of a segment have come.
   void count(std::size_t bytes) noexcept { received_.bytes += bytes; }
-  [[nodiscard]] const Received& received() const noexcept { return received_; }
+  [[nodiscard]] Received received() const noexcept {
+    return {received_.bytes, received_.messages, !arriving_.empty() || !matched_beyond_.empty()};
+  }
   [[nodiscard]] bool has_receives() const noexcept { return pending_ > 0; }
   /// Whether so many bytes wait for their receives that the peer should wait, too. Never while a receive is pending:
   /// its message may be behind the others.

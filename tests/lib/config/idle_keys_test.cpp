@@ -96,9 +96,9 @@ TEST_CASE("a harmless key is not even a warning") {
 }
 
 TEST_CASE("every key has a case, or is known to have an effect wherever hosts and data allow one") {
-  std::set<std::string> keys = {"purpose",  "bootstrap",   "device",     "log",           "node",
-                                "progress", "secret_file", "empty_loss", "threads",       "timeout",
-                                "trace",    "transport",   "report",     "max_norm_ratio"};
+  std::set<std::string> keys = {"purpose",     "bootstrap",      "device",        "log",     "node",  "progress",
+                                "secret_file", "empty_loss",     "threads",       "timeout", "trace", "transport",
+                                "report",      "max_norm_ratio", "deadlock_check"};
   for (const IdleCase& each : idle_cases()) keys.insert(each.setting.substr(0, each.setting.find('=')));
   for (const Key& key : config_keys()) CHECK_MESSAGE(keys.contains(std::string(key.name)), key.name);
 }

@@ -1,11 +1,9 @@
-// Ranks that are in different calls wait for each other until `timeout`. Then all are told which rank is in which call.
-// Ranks are processes, over UCX.
+// Without the check for deadlocks, ranks in different calls wait until `timeout`. Then all are told which rank is in
+// which call. Ranks are processes, over UCX.
 #include <doctest/doctest.h>
 
 #include <future>
-#include <mutex>
 
-#include "lib/engine/name_check.hpp"
 #include "tests/support/team_world.hpp"
 
 namespace gossamer::test::calls_failure_test {
@@ -31,17 +29,13 @@ std::string try_to_register(const CommHandle& comm, const char* name) {
   return said(goss_tensor_create(comm.get(), name, GOSS_FLOAT32, 1, &kCount, "identity", &tensor));
 }
 
-void outwait_name_check() {
-  std::this_thread::sleep_for(NameCheck::kPatience + Seconds(1));
-}
-
 }  // namespace
 
 TEST_CASE("a rank in another call than the others is named with its call") {
   for (const std::string topology : {"ring", "hypercube", "complete"}) {
     CAPTURE(topology);
     const auto outcomes = run_processes(8, kHangSeconds, [&](int rank, ForkedRanks& team) {
-      const CommHandle comm = meet(team, rank, "timeout=2 topology=" + topology);
+      const CommHandle comm = meet(team, rank, "timeout=2 deadlock_check=off topology=" + topology);
       const TensorHandle tensor = make_tensor(comm.get(), "layer1", {kCount}, "identity");
       if (rank == 5) return said(goss_barrier(comm.get()));
       goss_tensor* another = nullptr;
@@ -51,19 +45,13 @@ TEST_CASE("a rank in another call than the others is named with its call") {
   }
 }
 
-#ifndef __SANITIZE_THREAD__  // That sanitizer has a thread that is never parked.
 TEST_CASE("ranks that register different names get MISMATCH with both names, whatever the timeout") {
   const auto outcomes = run_processes(5, kHangSeconds, [&](int rank, ForkedRanks& team) {
-    std::mutex work;
-    work.lock();
-    const std::jthread idle_thread([&] { const std::scoped_lock lock(work); });
-    std::string outcome = try_to_register(meet(team, rank, "timeout=100000"), rank == 4 ? "b" : "a");
-    work.unlock();
-    return outcome;
+    return try_to_register(meet(team, rank, "timeout=100000"), rank == 4 ? "b" : "a");
   });
-  check_all_said(outcomes, GOSS_ERR_MISMATCH, "rank 4 is in registration of 'b', rank ");
+  check_all_said(outcomes, GOSS_ERR_MISMATCH,
+                 "rank 4 is in registration of 'b', the others in registration of 'a': register the same names");
 }
-#endif
 
 TEST_CASE("where other threads register, different names give MISMATCH at the timeout") {
   const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) {
@@ -71,39 +59,6 @@ TEST_CASE("where other threads register, different names give MISMATCH at the ti
     return std::async(std::launch::async, [&] { return try_to_register(comm, rank == 1 ? "b" : "a"); }).get();
   });
   check_all_said(outcomes, GOSS_ERR_MISMATCH, "rank 1 is in registration of 'b', the others in registration of 'a'");
-}
-
-TEST_CASE("ranks may be late for one registration after the other, and late threads may register in another order") {
-  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) {
-    const CommHandle comm = meet(team, rank, "timeout=100000");
-    for (const int late : {0, 1}) {
-      if (rank == late) outwait_name_check();
-      try_to_register(comm, late == 0 ? "first" : "second");
-    }
-    auto other_thread = std::async(std::launch::async, [&] {
-      outwait_name_check();
-      return try_to_register(comm, rank == 0 ? "b" : "a");
-    });
-    try_to_register(comm, rank == 0 ? "a" : "b");
-    return other_thread.get();
-  });
-  check_all_said(outcomes, GOSS_OK, "");
-}
-
-TEST_CASE("a thread that is older than the communicator may register the missing name late") {
-  const auto outcomes = run_processes(2, kHangSeconds, [&](int rank, ForkedRanks& team) {
-    std::promise<const CommHandle*> made;
-    auto older_thread = std::async(std::launch::async, [&] {
-      const CommHandle& comm = *made.get_future().get();
-      outwait_name_check();
-      return try_to_register(comm, rank == 0 ? "b" : "a");
-    });
-    const CommHandle comm = meet(team, rank, "timeout=100000");
-    made.set_value(&comm);
-    try_to_register(comm, rank == 0 ? "a" : "b");
-    return older_thread.get();
-  });
-  check_all_said(outcomes, GOSS_OK, "");
 }
 
 TEST_CASE("a rank that has left in order is named, long before the timeout") {

@@ -27,6 +27,7 @@ const char* goss_transport_name(int index);
 goss_status goss_comm_create(const goss_bootstrap* bootstrap, const char* config, goss_comm** comm);
 goss_status goss_comm_create_over(const goss_bootstrap* bootstrap, const goss_messages* messages, const char* config,
                                   goss_comm** comm);
+goss_status goss_messages_link(goss_messages* messages);
 goss_status goss_comm_create_env(const char* config, goss_comm** comm);
 goss_status goss_comm_check_launcher(const goss_comm* comm);
 void goss_comm_destroy(goss_comm* comm);

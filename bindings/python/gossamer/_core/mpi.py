@@ -1,4 +1,5 @@
-"""A goss_messages over mpi4py. gossamer_mpi.h has the same in C."""
+"""A goss_messages over mpi4py. Only its opening and closing run Python: mpi4py may hold the interpreter's lock while
+it waits for other ranks, so the library sends its messages by MPI's C functions."""
 
 from __future__ import annotations
 
@@ -7,24 +8,20 @@ import atexit
 import ctypes
 import functools
 import importlib
-import itertools
 import os
 import sys
 import traceback
 from typing import Any, Callable, Optional
 
+from .errors import check
+from .library import library
 from .signals import interruptions
 
 _FUNNELED, _MULTIPLE = 0, 2  # goss_threads
-_Request = ctypes.c_int64  # holds a key of _Channel.requests
 _int, _pointer, _size = ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t
 _End = ctypes.CFUNCTYPE(None, _pointer)
 _Open = ctypes.CFUNCTYPE(_int, ctypes.py_object, _End, _pointer, ctypes.POINTER(_pointer))
-_Start = ctypes.CFUNCTYPE(_int, _pointer, _int, _int, _pointer, _size, ctypes.POINTER(_Request))
-_Any = ctypes.CFUNCTYPE(_int, _pointer, _int, ctypes.POINTER(_Request), _int, ctypes.POINTER(_int))
-_Cancel = ctypes.CFUNCTYPE(_int, _pointer, ctypes.POINTER(_Request))
 _Close = ctypes.CFUNCTYPE(None, _pointer)
-_Progress = ctypes.CFUNCTYPE(_int, ctypes.py_object)  # A channel's handle is the address of its communicator.
 
 
 class Messages(ctypes.Structure):
@@ -37,15 +34,21 @@ class Messages(ctypes.Structure):
         ("is_simulated", _int),
         ("context", ctypes.py_object),
         ("open", _Open),
-        ("isend", _Start),
-        ("irecv", _Start),
-        ("any", _Any),
-        ("cancel", _Cancel),
+        *((name, _pointer) for name in ("isend", "irecv", "any", "cancel")),
         ("close", _Close),
-        ("progress", _Progress),
-        ("error_string", _pointer),  # NULL, since MPI's errors are printed as exceptions
+        ("progress", _pointer),
+        ("error_string", _pointer),
         ("needs_threads", _int),
     ]
+
+
+_FUNCTIONS = "MPI_Isend", "MPI_Irecv", "MPI_Testany", "MPI_Iprobe", "MPI_Cancel", "MPI_Request_free"
+
+
+class _LinkedChannel(ctypes.Structure):
+    """goss_linked_channel"""
+
+    _fields_ = [*((name, _pointer) for name in _FUNCTIONS), ("comm", _size), ("byte", _size)]
 
 
 def _has_world(mpi: Any) -> bool:
@@ -71,15 +74,11 @@ class _Channel:
         else:
             self.comm = self._in_own_session(group)
         self.comm.Set_errhandler(self.mpi.ERRORS_RETURN)
-        self.memory = (getattr(self.mpi, "buffer", None) or self.mpi.memory).fromaddress  # mpi4py 4, or 3
-        self.requests: dict[int, Any] = {}
+        linked = ctypes.CDLL(self.mpi.__file__)  # It also finds the functions of the MPI that it is linked with.
+        functions = (ctypes.cast(linked[name], _pointer) for name in _FUNCTIONS)
+        self.linked = _LinkedChannel(*functions, self.mpi._handleof(self.comm), self.mpi._handleof(self.mpi.BYTE))
         self._end = end
         self._process = os.getpid()
-
-    def keep(self, request: Any) -> int:
-        number = next(_numbers)
-        self.requests[number] = request
-        return number
 
     def end(self) -> None:
         if self._process == os.getpid():
@@ -103,7 +102,6 @@ class _Channel:
         return comm
 
 
-_numbers = itertools.count(1)
 _channels: dict[int, _Channel] = {}
 
 
@@ -113,68 +111,20 @@ def _watch_finalize(mpi: Any) -> None:
     mpi.COMM_SELF.Set_attr(mpi.Comm.Create_keyval(delete_fn=lambda *_attribute: _end_all()), True)
 
 
-@functools.cache
-def _progress_of(mpi: Any) -> Any:
-    """No message matches the probe. No line of Python runs either, so signal handlers wait for the end of the call."""
-    return _Progress(mpi.Comm.Iprobe)
-
-
-def _with_code(function: Callable[..., None]) -> Callable[..., int]:
-    """No exception passes through C. So the library gets an error code, and the exception is printed or kept."""
-
-    @functools.wraps(function)
-    def guarded(*arguments: Any) -> int:
-        try:
-            function(*arguments)
-        except Exception:
-            traceback.print_exc()
-            return 1
-        except BaseException as interruption:  # of a signal's handler, which Python runs in this callback
-            interruptions.append(interruption)
-            return 1
-        return 0
-
-    return guarded
-
-
 @_Open
-@_with_code
-def _open(group: Any, end: Callable[[int], None], library: int, handle: Any) -> None:
-    channel = _Channel(group, lambda: end(library))
-    handle[0] = id(channel.comm)
+def _open(group: Any, end: Callable[[int], None], context: int, handle: Any) -> int:
+    """No exception passes through C. So the library gets an error code, and the exception is printed or kept."""
+    try:
+        channel = _Channel(group, lambda: end(context))
+    except Exception:
+        traceback.print_exc()
+        return 1
+    except BaseException as interruption:  # of a signal's handler, which Python runs in this callback
+        interruptions.append(interruption)
+        return 1
+    handle[0] = ctypes.addressof(channel.linked)
     _channels[handle[0]] = channel
-
-
-@_Start
-@_with_code
-def _isend(handle: int, peer: int, tag: int, data: int, count: int, request: Any) -> None:
-    channel = _channels[handle]
-    request[0] = channel.keep(channel.comm.Isend([channel.memory(data, count), channel.mpi.BYTE], peer, tag))
-
-
-@_Start
-@_with_code
-def _irecv(handle: int, peer: int, tag: int, data: int, count: int, request: Any) -> None:
-    channel = _channels[handle]
-    request[0] = channel.keep(channel.comm.Irecv([channel.memory(data, count), channel.mpi.BYTE], peer, tag))
-
-
-@_Any
-@_with_code
-def _any(handle: int, count: int, requests: Any, _block: int, index: Any) -> None:
-    channel = _channels[handle]
-    found, is_done = channel.mpi.Request.Testany([channel.requests[number] for number in requests[:count]])
-    if is_done:
-        del channel.requests[requests[found]]
-        index[0] = found
-
-
-@_Cancel
-@_with_code
-def _cancel(handle: int, request: Any) -> None:
-    receive = _channels[handle].requests.pop(request[0])
-    receive.Cancel()
-    receive.Free()
+    return 0
 
 
 @_Close
@@ -189,9 +139,10 @@ def messages_of(group: Any) -> Optional[Messages]:
         return None
     # The adapters call the library from threads of their own, which a program cannot serialize with its MPI calls.
     threads = _MULTIPLE if _has_world(mpi) and mpi.Query_thread() == mpi.THREAD_MULTIPLE else _FUNNELED
-    sizes = ctypes.sizeof(Messages), ctypes.sizeof(_Request)
-    functions = _open, _isend, _irecv, _any, _cancel, _close, _progress_of(mpi)
-    return Messages(*sizes, threads, 0, group, *functions, needs_threads=1)
+    sizes = ctypes.sizeof(Messages), mpi._sizeof(mpi.Request)
+    messages = Messages(*sizes, threads, context=group, open=_open, close=_close, needs_threads=1)
+    check(library.goss_messages_link(ctypes.byref(messages)))
+    return messages
 
 
 def abort_at_exit() -> None:

@@ -31,7 +31,6 @@ __all__ = [
 Average, Sum, Min, Max, Product = "mean", "sum", "min", "max", "product"
 HorovodInternalError = Error
 
-TIMEOUT = "timeout=600"  # ranks validate and save in their own time
 _MANY_CONNECTIONS = 4  # from which on a collection of garbage is worth its time
 
 
@@ -155,7 +154,7 @@ def init(comm: Any = None, process_sets: Union[Sequence[ProcessSet], str, None] 
         refuse("init takes no list of ranks: pass an mpi4py communicator, or process_sets=[hvd.ProcessSet(ranks)]")
     if comm is None and not _has_launcher():
         comm = 0, 1, lambda mine: [mine]
-    world = Comm(f"{TIMEOUT} nonfinite=pass device=host", comm)
+    world = Comm("nonfinite=pass device=host", comm)
     global_process_set.ranks = list(range(world.size))
     _hosts[:] = [name.decode() for name in world.allgather(socket.gethostname().encode())]
     watch(world)
@@ -260,7 +259,7 @@ def add_process_set(process_set: Union[ProcessSet, Iterable[int]]) -> ProcessSet
 
         try:
             members = new.ranks.index(world.rank), len(new.ranks), allgather
-            return Comm(_with_secret_of(world, f"{TIMEOUT} nonfinite=pass device=host"), members)
+            return Comm(_with_secret_of(world, "nonfinite=pass device=host"), members)
         finally:
             world.allgather(b"")
 

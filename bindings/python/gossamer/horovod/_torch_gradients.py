@@ -19,7 +19,7 @@ from .._torch.buckets import real_form
 from .._torch.small import reduce_together
 from .._torch.states import tensor_room
 from .._training.tensors import SMALL, Tensors
-from ._job import TIMEOUT, ProcessSet, Sum
+from ._job import ProcessSet, Sum
 from ._torch_sparse import reduce_sparse, without_entries
 
 _instances: weakref.WeakSet[Gradients] = weakref.WeakSet()
@@ -54,7 +54,7 @@ class Gradients(Tensors):
     """The communicator of a DistributedOptimizer, `comm`, and what its codecs remember."""
 
     def __init__(self, optimizer: Any, names: dict[Any, str], settings: Settings, process_set: ProcessSet) -> None:
-        super().__init__(process_set._connect(f"{TIMEOUT} nonfinite=spread {settings.config}", self))
+        super().__init__(process_set._connect(f"nonfinite=spread {settings.config}", self))
         self._optimizer = weakref.proxy(optimizer)  # so that the hooks end with the optimiser
         self._names = names
         self._settings = settings

@@ -24,8 +24,8 @@ from .._training.rules import expect_keys_of_gradients
 from .._training.tensors import Tensors
 from ._loss_scale import scaled_on_demand
 
-# Ranks compile, validate and save in their own time. Gradients come to the library in host memory.
-DEFAULTS = {"nonfinite": "spread", "timeout": "600", "device": "host"}
+# Gradients come to the library in host memory.
+DEFAULTS = {"nonfinite": "spread", "device": "host"}
 _EVERY_EAGER_STEPS = 10  # PyTorch computes checksums by many small operations, so not in every step
 _CURE = "begin with callbacks=[gossamer.keras.SameStart()], and give all ranks the same learning rate"
 
@@ -41,8 +41,7 @@ def average(optimizer: Any, config: str = "", group: Group = None) -> Any:
     `average(model.optimizer)`.
 
     optimizer: an optimiser of Keras, or its name.
-    config: the configuration, such as "codec=int8" (docs/configuration.md). The defaults here are timeout=600 and
-    nonfinite=spread.
+    config: the configuration, such as "codec=int8" (docs/configuration.md). The default here is nonfinite=spread.
     group: the ranks that average with each other, as for `gossamer.Comm`. None: all ranks.
     """
     expect_keys_of_gradients(config)

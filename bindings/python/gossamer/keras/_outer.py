@@ -21,7 +21,7 @@ from .._training.rules import Rule, has_period
 from .._training.tensors import Tensors
 from .._training.weights import Weights
 from ._callbacks import broadcast_variables, call_after_all_callbacks, expect_same_steps
-from ._optimizer import DEFAULTS, expect_no_ddp, is_averaged
+from ._optimizer import expect_no_ddp, is_averaged
 
 
 def _values_of(variable: Any) -> Any:
@@ -186,7 +186,7 @@ class Outer(keras.callbacks.Callback):
         super().__init__()
         if has_period(config):
             Rule.KERAS_WITH_PERIOD.refuse()
-        completed = with_defaults(config, purpose="outer", timeout=DEFAULTS["timeout"])
+        completed = with_defaults(config, purpose="outer")
         self.state = _OuterState(Comm(completed, or_alone(group, completed)))
         self._weights: Optional[_ModelWeights] = None
 

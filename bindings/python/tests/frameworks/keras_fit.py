@@ -379,12 +379,10 @@ class OuterSteps(Case):
         self.assertTrue(numpy.isfinite(flat(model)).all())
         self.expect_same(model)
 
-    def test_a_text_that_says_nothing_of_the_exchange_gets_one_warning(self):
-        for config, wanted in ("timeout=600", 1), ("timeout=600 every=1", 0):
-            with contextlib.redirect_stderr(io.StringIO()) as said:
-                model, outer = self.plain(config)
-                fit(model, [outer])
-            self.assertEqual(said.getvalue().count('"every=30 codec=int4"'), wanted)
+    def test_a_text_changes_only_the_keys_that_it_names(self):
+        for config, every in ("timeout=600", "30"), ("timeout=600 every=1", "1"):
+            comm = self.plain(config)[1].state.comm
+            self.assertEqual([comm.config_value(key) for key in ("every", "codec")], [every, "int4"])
 
     def test_a_checkpoint_goes_on_to_the_bit(self):
         (model, outer), (again, later) = (self.plain("every=3 codec=int4 node=off") for _ in range(2))

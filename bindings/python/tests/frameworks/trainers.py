@@ -4,7 +4,6 @@ hand, without Gossamer. Transformers downloads sentence-transformers/all-MiniLM-
 import contextlib
 import copy
 import dataclasses
-import io
 import itertools
 import os
 import random
@@ -220,11 +219,8 @@ class Case(unittest.TestCase):
     def expect_as_without_flushes(self, net):
         self.assertLess(float((flat(net) - oracle(everybodys(net.batches), flush_every=STEPS)).abs().max()), 1e-7)
 
-    @contextlib.contextmanager
-    def expect_word_of_dropped_defaults(self):
-        with contextlib.redirect_stderr(io.StringIO()) as said:
-            yield
-        self.assertEqual(said.getvalue().count('"every=30 codec=int4"'), int(RANK == 0))
+    def expect_defaults_of_outer_steps(self, outer):
+        self.assertEqual([outer.comm.config_value(key) for key in ("every", "codec")], ["30", "int4"])
 
     def expect_warning(self, said, words):
         self.assertEqual([words in each for each in said], [True], said)
@@ -329,11 +325,17 @@ class Transformers(Case):
         trainer.train()
         self.assertLess(float((flat(net) - 1.5).abs().max()), 1e-6)
 
-    def test_a_text_that_says_nothing_of_the_exchange_gets_one_warning(self):
-        trainer = self.trainer(next(FOLDERS), Net(0), save_strategy="no")
-        with self.expect_word_of_dropped_defaults():
-            trainer.add_callback(gossamer.transformers.Outer(trainer, "timeout=600"))
-            trainer.train()
+    def test_a_text_changes_only_the_keys_that_it_names(self):
+        test, trainer = self, self.trainer(next(FOLDERS), Net(0), save_strategy="no")
+        callback = gossamer.transformers.Outer(trainer, "timeout=600")
+
+        class Looking(transformers.TrainerCallback):
+            def on_step_end(self, *_, **__):
+                test.expect_defaults_of_outer_steps(callback.outer)
+
+        trainer.add_callback(callback)
+        trainer.add_callback(Looking())
+        trainer.train()
 
     def test_a_checkpoint_has_no_copies_of_a_frozen_base_that_the_ranks_have_alike(self):
         def train(checkpoint):
@@ -698,10 +700,14 @@ class Lightning(Case):
             resuming.fit(resumed := Resting(), DataLoader(SAMPLES, 2), ckpt_path=folder / "batch.ckpt")
             self.assertLess(float((flat(resumed) - 1.5).abs().max()), 1e-6)
 
-    def test_a_text_that_says_nothing_of_the_exchange_gets_one_warning(self):
-        with self.expect_word_of_dropped_defaults():
-            trainer = self.trainer(gossamer.lightning.Outer("timeout=600"), max_steps=3, default_root_dir=next(FOLDERS))
-            trainer.fit(Module(), DataLoader(SAMPLES, 2), DataLoader(SAMPLES[:2]))
+    def test_a_text_changes_only_the_keys_that_it_names(self):
+        test, strategy = self, gossamer.lightning.Outer("timeout=600")
+
+        class Looking(Module):
+            def on_train_batch_end(self, *_):
+                test.expect_defaults_of_outer_steps(strategy.outer)
+
+        self.trainer(strategy, max_steps=3, default_root_dir=next(FOLDERS)).fit(Looking(), DataLoader(SAMPLES, 2))
 
     def test_a_hook_that_clamps_gets_validations_of_one_model(self):
         class Clamping(Module):

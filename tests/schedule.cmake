@@ -10,10 +10,10 @@ string(JOIN "|" spinning failure_test gossip_failure_test fortran.* interposer[.
   members[.]churn members[.]simulator pairs[.].* rdma[.].* transport_mpi[.].* guest[.].* sessions[.].*)
 
 # Slow, but in every .ci/run: the Python package with State, Outer and Group; what released versions have saved; pairs;
-# members under simulated faults; a solver that feeds PyTorch; strangers.
+# members under simulated faults; a solver that feeds PyTorch; strangers; orders of calls and some laws over MPI.
 string(JOIN "|" core "python[.](gossamer|arrays|torch|members|training|weights|scripts|outer_scripts|outer_memory|gossip|waits|own_codecs|comparison|pool)"
   python[.]states python[.]ddp python[.]state_files released.* pairs.* members[.]simulator pool[.]coupled_tutorial closed_jobs
-  deadlock_test call_orders[.].*openmpi.* transport_mpi[.]laws[.]single[.]openmpi.*)
+  call_orders[.].*openmpi.* transport_mpi[.]laws[.]single[.]openmpi.*)
 
 # A minute and more each.
 string(JOIN "|" long crowd[.]one_by_one docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal
@@ -30,6 +30,10 @@ foreach(name ${names})
   endif()
   if(name MATCHES "^(${core})$")
     set_property(TEST ${name} APPEND PROPERTY LABELS core)
+    get_test_property(${name} LABELS labels)
+    if("mpi" IN_LIST labels AND NOT "slow" IN_LIST labels)  # The quick tests leave it out.
+      set_property(TEST ${name} APPEND PROPERTY LABELS slow)
+    endif()
   endif()
   # A test that this machine cannot run ends with 77. A skip within Python's unittest would look like a pass.
   set_property(TEST ${name} PROPERTY SKIP_RETURN_CODE 77)
@@ -66,6 +70,9 @@ foreach(folder ${PROJECT_SOURCE_DIR} ${folders} simt ${members_simulator_folder}
     add_dependencies(quick ${targets})
   endif()
 endforeach()
+if(TARGET laws_mpi.openmpi)
+  add_dependencies(quick laws_mpi.openmpi)
+endif()
 
 # What the presets asan and tsan build.
 add_custom_target(sanitized)

@@ -7,6 +7,7 @@
 #include <limits>
 
 #include "compress/kernels/int4_kernels.hpp"
+#include "tests/compress/kernels/reference.hpp"
 #include "tests/support/every_target.hpp"
 #include "tests/support/library_cases.hpp"
 

@@ -4,6 +4,7 @@
 
 #include <bit>
 #include <cmath>
+#include <regex>
 #include <set>
 #include <span>
 
@@ -82,10 +83,16 @@ void name_former_defaults(const fs::path& folder, ReleasedCase& each) {
   if (const std::size_t at = each.config.find("outer=adaptive");
       folder.filename() == "947d338" && at != std::string::npos)
     each.config.insert(at + std::strlen("outer=adaptive"), ":blend=off");
-  if (each.states.front().front() != std::byte{'G'}) return;
+  static const std::regex with_estimates("mixing=(choco|dcd|ecd|deepsqueeze|powergossip)");
+  if (each.states.front().front() != std::byte{'G'} && !std::regex_search(each.config, with_estimates)) return;
   for (const std::string word : {"mixing=average", "topology=ring", "weights=auto", "outer=none"}) {
     if (each.config.find(word.substr(0, word.find('=') + 1)) == std::string::npos) each.config += " " + word;
   }
+}
+
+/// Whether the case's results show the flattening of a low-rank codec's mean, which no configuration has any more.
+bool flattened_low_rank(const ReleasedCase& each) {
+  return each.codec.starts_with("powersgd") && each.config.find("outer=iso") != std::string::npos;
 }
 
 /// The sum of all ranks' residuals after they have loaded the states.
@@ -122,7 +129,8 @@ TEST_CASE("states of every released version arrive whole, and go on where they s
       ReleasedCase as_written = each;
       CHECK_NOTHROW(run_released(as_written));
       name_former_defaults(folder, each);
-      expect_to_follow(each, run_released(each));
+      const std::vector<std::vector<float>> now = run_released(each);
+      if (!flattened_low_rank(each)) expect_to_follow(each, now);
       const std::vector<std::vector<std::byte>> again = saved_again(each);
       for (std::size_t rank = 0; rank < again.size(); ++rank) {
         if (each.states[rank][0] == std::byte{'G'}) {

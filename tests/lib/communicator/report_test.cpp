@@ -451,16 +451,21 @@ TEST_CASE("max_norm_ratio refuses or heals each kind of call, or else says that 
   for (const int ranks_per_host : {1, 2, 4}) {
     for (const bool is_guarded : {false, true}) {
       for (const auto& each : is_guarded ? guarded : unguarded) {
-        const Outcome outcome = run({.cluster = {.ranks = 4, .ranks_per_host = ranks_per_host},
-                                     .config = "max_norm_ratio=1000 " + each.second,
-                                     .steps = 12,
-                                     .scale = [](int rank, int step) { return rank == 1 && step == 6 ? 1e9F : 1.0F; },
-                                     .call = each.first});
-        INFO(ranks_per_host, " ranks on a host, ", each.second, ": ", outcome.warnings, outcome.error);
-        const bool has_deltas = each.first == mix && each.second != "mixing=mean";
+        const Job job{.cluster = {.ranks = 4, .ranks_per_host = ranks_per_host},
+                      .config = "max_norm_ratio=1000 " + each.second,
+                      .steps = 12,
+                      .scale = [](int rank, int step) { return rank == 1 && step == 6 ? 1e9F : 1.0F; },
+                      .call = each.first};
+        INFO(ranks_per_host, " ranks on a host, ", each.second);
         const bool is_plain = each.first == without_tensor;
+        if (!is_guarded && !is_plain) {
+          CHECK_THROWS_WITH(run(job), doctest::Contains("max_norm_ratio= cannot guard"));
+          continue;
+        }
+        const Outcome outcome = run(job);
+        INFO(outcome.warnings, outcome.error);
+        const bool has_deltas = each.first == mix && each.second != "mixing=mean";
         CHECK(has(outcome.error, "max_norm_ratio is") == (is_guarded && !has_deltas));
-        CHECK(has(outcome.error, "max_norm_ratio= cannot guard") == (!is_guarded && !is_plain));
         CHECK(has(outcome.warnings, "are dropped") == (is_guarded && has_deltas));
         CHECK(has(outcome.warnings, "max_norm_ratio=1000 does not guard") == is_plain);
         CHECK(outcome.warnings.find("does not guard") == outcome.warnings.rfind("does not guard"));

@@ -22,8 +22,8 @@ struct Offer {
   int code_of_open = 0;
 };
 
-/// Returns "thread" or "polling" if the ranks take MPI, and otherwise "other" or their error. All ranks must agree.
-std::string outcome_of(const std::vector<Offer>& offers) {
+/// For each rank "thread" or "polling" if it takes MPI, and otherwise "other" or its error.
+std::vector<std::string> outcomes_of(const std::vector<Offer>& offers) {
   const int size = static_cast<int>(offers.size());
   std::vector<std::string> outcomes(offers.size());
   ThreadGroup group(size);
@@ -45,6 +45,12 @@ std::string outcome_of(const std::vector<Offer>& offers) {
       outcome = error.status() == Status::system ? "system" : error.what();
     }
   });
+  return outcomes;
+}
+
+/// All ranks must agree.
+std::string outcome_of(const std::vector<Offer>& offers) {
+  const std::vector<std::string> outcomes = outcomes_of(offers);
   for (const std::string& outcome : outcomes) CHECK(outcome == outcomes.front());
   return outcomes.front();
 }
@@ -73,9 +79,10 @@ TEST_CASE("auto takes MPI if any rank has a reason, unless the configuration nee
   }
 }
 
-TEST_CASE("no rank has a progress thread if the MPI of any rank forbids it") {
+TEST_CASE("only a rank whose MPI forbids a progress thread has none") {
   for (const goss_threads threads : {GOSS_THREAD_FUNNELED, GOSS_THREAD_SERIALIZED}) {
-    CHECK(outcome_of({{"transport=mpi"}, {"transport=mpi", MpiReason::none, threads}}) == "polling");
+    CHECK(outcomes_of({{"transport=mpi"}, {"transport=mpi", MpiReason::none, threads}}) ==
+          std::vector<std::string>{"thread", "polling"});
     CHECK(outcome_of({{"", MpiReason::none, threads}, {"", MpiReason::none, threads}}) == "other");
   }
 }

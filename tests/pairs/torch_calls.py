@@ -7,7 +7,7 @@ import pickle
 import calls
 import gossamer.torch
 import torch
-from gossamer._core.closing import Closing
+from gossamer._core.closing import Closing, Stateful
 
 torch.set_num_threads(1)
 # After a fork PyTorch makes a new pool of threads at the first use, without a lock. The ranks are threads.
@@ -159,6 +159,6 @@ ABSENT = {"ShardedState": "needs FSDP2, which Debian's PyTorch lacks. call=shard
 
 def omissions():
     for name, each in inspect.getmembers(gossamer.torch, inspect.isclass):
-        is_wrapper = issubclass(each, Closing) and each is not Closing and not hasattr(gossamer, name)
+        is_wrapper = issubclass(each, Closing) and each not in (Closing, Stateful) and not hasattr(gossamer, name)
         if is_wrapper and name not in CALLS and name not in ABSENT:
             yield f"the class gossamer.torch.{name} needs a training loop in tests/pairs/torch_calls.py"

@@ -15,6 +15,10 @@ void expect(bool holds, const Parts&... parts) {
   if (!holds) throw BrokenPromise(sentence(parts...));
 }
 
+bool is_near(double exact, float got) noexcept {
+  return std::abs(exact - got) <= kRounding * std::max(1.0, std::abs(exact));
+}
+
 }  // namespace
 
 void Oracle::begin(int process, const goss_step& step, std::uint64_t kept) {
@@ -44,27 +48,28 @@ void Oracle::commit(int process, std::uint64_t number, const Result& result) {
   if (result.law != Law::none) expect_sum(step, process, number, result);
 }
 
-bool Oracle::gives(const Step& step, const std::set<int>& members, const Result& result) {
+/// Is empty if an input has another length than the result.
+std::vector<double> Oracle::exact_result(const Step& step, const std::set<int>& members, const Result& result) {
   std::vector<double> sum(result.values.size());
   double total = 0;
   for (const int member : members) {
     const Input& input = step.inputs.at(member);
     const std::span<const float> values = input.in_model.empty() ? input.values : input.in_model;
-    if (values.size() != sum.size()) return false;
+    if (values.size() != sum.size()) return {};
     total += input.weight;
     for (std::size_t i = 0; i < sum.size(); ++i) sum[i] += input.weight * values[i];
   }
-  const double divisor = result.law == Law::mean ? total : 1;
-  return std::ranges::equal(sum, result.values, [&](double exact, float got) {
-    return std::abs(exact / divisor - got) <= kRounding * std::max(1.0, std::abs(exact / divisor));
-  });
+  for (double& each : sum) each /= result.law == Law::mean ? total : 1;
+  return sum;
 }
 
 /// A member may die before it tells its rank. So any processes that have begun the step may be its members.
 bool Oracle::find_members(Step& step, const Result& result) {
   const auto is_among = [&](const auto& committer) { return step.members.contains(committer.second); };
-  if (std::ssize(step.members) == step.size)
-    return std::ranges::all_of(step.committers, is_among) && gives(step, step.members, result);
+  if (std::ssize(step.members) == step.size) {
+    return std::ranges::all_of(step.committers, is_among) &&
+           std::ranges::equal(exact_result(step, step.members, result), result.values, is_near);
+  }
   const int last = step.members.empty() ? -1 : *step.members.rbegin();
   for (auto next = step.inputs.upper_bound(last); next != step.inputs.end(); ++next) {
     step.members.insert(next->first);
@@ -76,8 +81,11 @@ bool Oracle::find_members(Step& step, const Result& result) {
 
 void Oracle::expect_sum(Step& step, int process, std::uint64_t number, const Result& result) {
   if (!step.members.contains(process)) step.members.clear();  // Two newcomers may have the same input.
+  // A member that has been left out changes its model, and with it the input that the oracle knows.
+  if (step.members.contains(process) && std::ranges::equal(step.right, result.values, is_near)) return;
   expect(find_members(step, result), "the result of p", process, " in step ", number, " is not the plain ",
          result.law == Law::sum ? "sum" : "mean", " of ", step.size, " members");
+  step.right = exact_result(step, step.members, result);
 }
 
 void Oracle::expect_kept_mean(Step& step, int process, std::uint64_t number, const Result& result) {

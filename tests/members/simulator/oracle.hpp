@@ -53,11 +53,12 @@ class Oracle {
     std::map<int, int> committers;  // by rank
     int size = 0;
     std::uint64_t common = 0;
-    std::set<int> members;  // Their inputs give the result of the first committer.
+    std::set<int> members;      // Their inputs give the result of the first committer.
+    std::vector<double> right;  // the exact result of those inputs
     std::vector<double> drift;
   };
 
-  static bool gives(const Step& step, const std::set<int>& members, const Result& result);
+  static std::vector<double> exact_result(const Step& step, const std::set<int>& members, const Result& result);
   static bool find_members(Step& step, const Result& result);
   static void expect_sum(Step& step, int process, std::uint64_t number, const Result& result);
   static void expect_kept_mean(Step& step, int process, std::uint64_t number, const Result& result);

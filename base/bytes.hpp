@@ -12,7 +12,7 @@ using Bytes = std::span<const std::byte>;
 using MutableBytes = std::span<std::byte>;
 
 constexpr std::size_t divide_up(std::size_t a, std::size_t b) noexcept {
-  return (a + b - 1) / b;
+  return a / b + (a % b != 0 ? 1 : 0);
 }
 
 /// Writes plain values one after another into memory the caller owns; running past the end throws `internal`.

@@ -77,7 +77,8 @@ bool DeadlockCheck::advance(FunctionRef<std::optional<std::string>()> stuck_in) 
       link.is_listening = false;
     }
   }
-  const std::optional<std::string> call = stuck_in();
+  // A proof stands, although another rank of this process may have ended the last round, and its thread has returned.
+  const std::optional<std::string> call = least.stuck >= proof_ ? roll_.at(engine_.rank()) : stuck_in();
   own_ = {};
   if (!std::exchange(has_worked_, false)) own_ = {least.quiet + 1, call ? least.stuck + 1 : 0};
   if (call && own_.stuck >= proof_) {

@@ -135,8 +135,8 @@ void check_topology(const std::string& spec, std::size_t size) {
   if (is_measured(spec)) return;
   INFO(spec, " with ", size, " ranks, seed ", kSeed);
   const Topology topology = graph(spec, size, {"auto", 3});
-  const WorldResults results =
-      run_world(topology, "seed=3 topology=" + spec, std::max<std::uint64_t>(1, kRounds / topology.period()));
+  const WorldResults results = run_world(topology, "seed=3 weights=auto topology=" + spec,
+                                         std::max<std::uint64_t>(1, kRounds / topology.period()));
   check_sums_and_connections(topology, results);
   check_pace(topology, results);
 }
@@ -161,7 +161,7 @@ TEST_CASE("graphs of finite time have the mean after a period, up to 64 ranks") 
       const Topology topology = graph(spec, size);
       if (!is_exact_after_a_period(topology) || spec == "base:k=2" || spec == "base:k=4") continue;
       INFO(spec, " with ", size, " ranks, seed ", kSeed);
-      check_pace(topology, run_world(topology, "topology=" + spec, 1));
+      check_pace(topology, run_world(topology, "weights=auto topology=" + spec, 1));
     }
   }
 }

@@ -91,8 +91,9 @@ TEST_CASE("with momentum, a negative eigenvalue of the mixing matrix makes ranks
   CHECK(apart_with_momentum("mixing=average", 5) < 0.01);  // the default
   CHECK(apart_with_momentum("mixing=average weights=lazy", 5) < 0.01);
   CHECK(apart_with_momentum("mixing=average weights=lazy", 30) < 0.01);
-  CHECK(apart_with_momentum("mixing=choco:gamma=0.75", 30) < 0.01);  // λ = 0
-  CHECK(apart_with_momentum("mixing=choco:gamma=1", 5) > 100);
+  CHECK(apart_with_momentum("mixing=choco:gamma=0.75 weights=auto", 30) < 0.01);  // λ = 0
+  CHECK(apart_with_momentum("mixing=choco:gamma=1 weights=auto", 5) > 100);
+  CHECK(apart_with_momentum("mixing=choco:gamma=1", 5) < 0.01);
 }
 
 TEST_CASE("gossip goes on from a state of another graph, optimiser or method; goss_comm_describe tells the step size") {

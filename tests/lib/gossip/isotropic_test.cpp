@@ -63,7 +63,7 @@ TEST_CASE("outer=iso follows its formulas on 1 to 8 ranks, by messages and in sh
 TEST_CASE("under a low-rank codec the mean is not flattened, so that no rank's own change prevails") {
   constexpr std::size_t kSide = 16;
   // Each rank moves one element of the diagonal, which the codec carries whole.
-  const Floats model = on_ranks(4, "node=off min_compress=0", [&](goss_comm* comm, int rank) {
+  const Floats model = on_ranks(4, "node=off", [&](goss_comm* comm, int rank) {
     const TensorHandle tensor = make_tensor(comm, "w", {kSide, kSide}, "powersgd:rank=4");
     Floats values(kSide * kSide);
     ok(goss_mix_flush(tensor.get()), "goss_mix_flush");

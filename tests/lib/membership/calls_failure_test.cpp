@@ -115,7 +115,7 @@ TEST_CASE("after an earlier delay all ranks are told the current calls, not thos
   const auto gave_up = [](const Outcome& outcome) { return outcome.said.starts_with("too late"); };
   for (int attempt = 0; attempt < 10 && (attempt == 0 || std::ranges::any_of(outcomes, gave_up)); ++attempt) {
     outcomes = run_processes(4, kHangSeconds, [&](int rank, ForkedRanks& team) -> std::string {
-      const CommHandle comm = meet(team, rank, "timeout=3 topology=complete");
+      const CommHandle comm = meet(team, rank, "timeout=3 topology=complete deadlock_check=off");
       const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "identity");
       std::vector<float> data(kCount);
       if (rank == 2) std::this_thread::sleep_for(Seconds(kLate));
@@ -128,7 +128,7 @@ TEST_CASE("after an earlier delay all ranks are told the current calls, not thos
 
 TEST_CASE("under granularity=model, a rank that has not posted all tensors of the model is named with its call") {
   const auto outcomes = run_processes(3, kHangSeconds, [&](int rank, ForkedRanks& team) {
-    const CommHandle comm = meet(team, rank, "timeout=2 granularity=model min_compress=0");
+    const CommHandle comm = meet(team, rank, "timeout=2 granularity=model min_compress=0 deadlock_check=off");
     std::vector<TensorHandle> tensors;
     std::vector<goss_request*> requests(3, nullptr);
     std::vector<float> data(3 * kCount);

@@ -94,7 +94,7 @@ class MasterWeights:
         if not self._has_searched:
             self._has_searched = True
             self._optimisers.add(each for each in self._optimisers.others() if self._masters_in(each))
-        if self._undone == _MOST_UNDONE and not self._steps_in_place(written.parameter):
+        if self._undone == _MOST_UNDONE and not self._is_kept(written.parameter):
             if _is_narrow(written.parameter):
                 refuse(self._complaint(next(iter(self._optimisers), None)))
             # Wider weights need no masters, and steps that each reach a rank's own optimum look the same.
@@ -104,9 +104,11 @@ class MasterWeights:
             )
             warnings.warn(text, RuntimeWarning, stacklevel=3)
 
-    def _steps_in_place(self, parameter: torch.Tensor) -> bool:
-        """Whether one of PyTorch's own optimisers trains the parameter itself. Near the optimum of unlike data its
-        steps undo the exchanges, too, and rightly so."""
+    def _is_kept(self, parameter: torch.Tensor) -> bool:
+        """Whether the exchanges reach the parameter's master, or one of PyTorch's own optimisers trains the parameter
+        itself. Near the optimum of unlike data the steps undo the exchanges, too, and rightly so."""
+        if any(parameter is half for half, _ in self._masters()):
+            return True
         self._optimisers.find_owners([parameter])
         owners = [each for each in self._optimisers if any(parameter is other for other in parameters_of(each))]
         return any(map(steps_in_place, owners))

@@ -26,7 +26,7 @@ class DeadlockCheck {
   /// A rank is quiet for so long before it sends a marker.
   static constexpr Seconds kQuiet{2};
 
-  DeadlockCheck(Engine& engine, int ranks) noexcept : engine_(engine), proof_(static_cast<std::uint32_t>(ranks) + 1) {}
+  DeadlockCheck(Engine& engine, int ranks) : engine_(engine), proof_(static_cast<std::uint32_t>(ranks) + 1) {}
 
   /// The endpoint now reaches these ranks, too. All ranks call this equally often, and the rounds begin anew.
   void add_peers(std::span<const int> peers);

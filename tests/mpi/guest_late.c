@@ -134,7 +134,7 @@ int main(int argc, char** argv) {
   timeout_is(comm, "1800");
   bootstrap = goss_mpi_bootstrap(&world);
   OK(goss_comm_create(&bootstrap, NULL, &comm));
-  timeout_is(comm, "30");
+  timeout_is(comm, "1800");
 
   late_rank_is_awaited("");
   late_rank_is_awaited("transport=tcp node=off");

@@ -11,7 +11,7 @@ import torch
 
 import gossamer.torch
 
-CONFIG = "every=30 codec=int4 patience=5 timeout=600"
+CONFIG = "every=30 codec=int4 patience=5 timeout=1800"
 CHECKPOINT_EVERY = 150  # a multiple of every=, so that a checkpoint costs no further exchange
 SAMPLES, BATCH = 48_000, 16
 

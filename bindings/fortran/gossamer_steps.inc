@@ -4,7 +4,7 @@
     integer(c_int64_t) :: number, batch
     integer(c_int) :: rank, size
   end type
-  public :: goss_comm_keep, goss_step_begin, goss_step_end
+  public :: goss_comm_keep, goss_comm_regroup, goss_step_begin, goss_step_end
 
   interface
     integer(c_int) function c_comm_keep(comm, name, memory, bytes) bind(c, name="goss_comm_keep")
@@ -13,6 +13,11 @@
       character(kind=c_char), intent(in) :: name(*)
       type(c_ptr), value :: memory
       integer(c_size_t), value :: bytes
+    end function
+    integer(c_int) function goss_comm_regroup(comm, has_begun) bind(c, name="goss_comm_regroup")
+      import
+      type(goss_comm), value :: comm
+      integer(c_int), intent(out) :: has_begun
     end function
     integer(c_int) function goss_step_begin(comm, step) bind(c, name="goss_step_begin")
       import

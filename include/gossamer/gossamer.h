@@ -662,6 +662,16 @@ GOSS_API goss_status goss_step_begin(goss_comm* comm, goss_step* step);
  * - Any other error of the step's calls. This process has left the group. */
 GOSS_API goss_status goss_step_end(goss_comm* comm);
 
+/* Lets the survivors repeat the collectives that come before the first step, such as a broadcast of a checkpoint. End
+ * those collectives with goss_barrier, and call this function if any of them fails with PEER. It blocks until the
+ * survivors have connected anew, and changes goss_comm_rank and goss_comm_size.
+ *
+ * *has_begun is 0 on all survivors if they are to repeat the calls. It is 1 if this process is to begin its first step:
+ * either a member has passed the barrier and begun, or this process is no member and gets the members' memory there.
+ *
+ * Errors: ARGUMENT (a step has begun, or a call is under way), and those of goss_step_end. */
+GOSS_API goss_status goss_comm_regroup(goss_comm* comm, int* has_begun);
+
 /* Copies `bytes` bytes between `host` and kept memory, from byte `offset` of the kept memory on. It writes to `host` if
  * to_host is 1, and otherwise reads there. It returns 0 when the copy has ended, and another number if it has failed.
  */

@@ -47,6 +47,13 @@ goss_status goss_step_begin(goss_comm* comm, goss_step* step) {
   });
 }
 
+goss_status goss_comm_regroup(goss_comm* comm, int* has_begun) {
+  return guard([&] {
+    int& answer = required(has_begun, "has_begun");
+    answer = steps_of(comm, "goss_comm_regroup").regroup() ? 1 : 0;
+  });
+}
+
 goss_status goss_step_end(goss_comm* comm) {
   return guard([&] { steps_of(comm, "goss_step_end").end(); });
 }

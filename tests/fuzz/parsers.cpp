@@ -355,6 +355,7 @@ Input envelopes_of(bool is_founder) {
     add_move(script, 0, votes_to_commit);
     for (const NodeId member : {2, 3}) add(member, Message(CommitVote{1, 0, {}, {}}));
     add(3, Leave{1, {1, 0}, 1});
+    add(2, Begun{1});
     add_move(script, 1, has_died);
     add(2, Message(Promise{.view = 1, .ballot = {1, 1}, .accepted_in = {}, .accepted = {}, .dead = {}, .pending = {}}));
     add(2, Message(Accepted{1, {1, 1}}));

@@ -24,9 +24,13 @@ foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
   target_compile_options(pool_slow_trainer.${flavour} PRIVATE -O3)
 endforeach()
 if(MPIRUN_openmpi STREQUAL /usr/bin/mpirun.openmpi)  # Debian's mpi4py is for Debian's Open MPI.
-  add_mpi_test(pool.failing_trainer openmpi 2 env GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>
-    PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python /usr/bin/python3 -B ${CMAKE_CURRENT_LIST_DIR}/failing_trainer.py)
-  set_tests_properties(pool.failing_trainer.openmpi.n2 PROPERTIES PASS_REGULAR_EXPRESSION "ValueError: a bug" TIMEOUT 60)
+  foreach(how raises exits catches)
+    add_mpi_test(pool.trainer_${how} openmpi 3 env GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>
+      PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python /usr/bin/python3 -B ${CMAKE_CURRENT_LIST_DIR}/failing_trainer.py
+      ${how})
+  endforeach()
+  set_tests_properties(pool.trainer_raises.openmpi.n3 pool.trainer_exits.openmpi.n3
+    PROPERTIES PASS_REGULAR_EXPRESSION "a bug in the trainer" TIMEOUT 60)
 endif()
 
 # Threads and loaders.

@@ -15,10 +15,8 @@ namespace gossamer {
 using group::GroupStatus;
 using group::LocalNode;
 
-namespace {
-
 /// Counts the errors with which a step has ended in one view after the other.
-class RetryPolicy {
+class Member::RetryPolicy {
  public:
   explicit RetryPolicy(double timeout_seconds) noexcept : timeout_seconds_(timeout_seconds) {}
 
@@ -45,6 +43,8 @@ class RetryPolicy {
   int own_ = 0;
   bool was_cut_off_ = false;
 };
+
+namespace {
 
 bool owes_exchange(const TensorSlot* slot) {
   const Fragments* const parts = slot->tensor->fragments();
@@ -127,24 +127,10 @@ bool Member::commit_step() {
     assert(entered_ <= now.view.number);
     warn_of_stalls(now.rank);
     if (now.is_out) return false;
-    if (now.is_changing) {
-      await_view(now);
-      continue;
-    }
-    try {
+    try_view(now, retries, [&] {
       make_sums(now);
       await_commit(now);
-    } catch (const Error& error) {
-      expect_no_interruption();
-      // A refused allocation may have left any object half changed.
-      if (error.status() == Status::memory && dynamic_cast<const OthersError*>(&error) == nullptr) throw;
-      // While newcomers are on probation they are taken for the cause of any error, and the next view drops them.
-      const bool has_suspects = now.step == now.view.step && !now.view.on_probation.empty();
-      if (!has_suspects && !retries.may_pass(error, entered_ != now.view.number)) throw;
-      last_error_ = error.what();
-      Log(now.rank, training_.config.log).debug("view ", now.view.number, " makes no sums: ", error.what());
-      node_->with([&](LocalNode& node) { node.member().give_up_view(now.view.number); });
-    }
+    });
   }
   training_.log.commit();
   transfer_.end_step(*node_, now, results_, *training_.comm);
@@ -152,9 +138,39 @@ bool Member::commit_step() {
   return true;
 }
 
+/// Does the work in this view, and gives the view up if that fails. If the view is ending, it waits for the next.
+void Member::try_view(const GroupStatus& now, RetryPolicy& retries, FunctionRef<void()> work) {
+  if (now.is_changing) return await_view(now);
+  try {
+    work();
+  } catch (const Error& error) {
+    expect_no_interruption();
+    // A refused allocation may have left any object half changed.
+    if (error.status() == Status::memory && dynamic_cast<const OthersError*>(&error) == nullptr) throw;
+    // While newcomers are on probation they are taken for the cause of any error, and the next view drops them.
+    const bool has_suspects = now.step == now.view.step && !now.view.on_probation.empty();
+    if (!has_suspects && !retries.may_pass(error, entered_ != now.view.number)) throw;
+    last_error_ = error.what();
+    Log(now.rank, training_.config.log).debug("view ", now.view.number, " makes no sums: ", error.what());
+    node_->with([&](LocalNode& node) { node.member().give_up_view(now.view.number); });
+  }
+}
+
+bool Member::regroup() {
+  node_->with([&](LocalNode& node) { node.member().give_up_view(entered_); });
+  RetryPolicy retries(training_.config.timeout_seconds);
+  std::optional<bool> has_begun;
+  while (!has_begun) {
+    const GroupStatus now = status();
+    if (now.is_out) return true;
+    try_view(now, retries, [&] { has_begun = enter(now, false); });
+  }
+  return *has_begun;
+}
+
 void Member::make_sums(const GroupStatus& now) {
   if (entered_ != now.view.number) {
-    enter(now);
+    enter(now, true);
     training_.log.repeat();
   }
   training_.log.expect_results(*training_.comm);
@@ -162,7 +178,8 @@ void Member::make_sums(const GroupStatus& now) {
   results_ = transfer_.any() ? training_.log.results() : StepLog::Results();
 }
 
-void Member::enter(const GroupStatus& now) {
+/// Returns whether any member is in a step.
+bool Member::enter(const GroupStatus& now, bool is_in_step) {
   const Clock::time_point start = Clock::now();
   group::ViewEntry entry{.checksum = training_.log.checksum_of_call_counts(*training_.comm)};
   begin_wait(now);
@@ -171,6 +188,10 @@ void Member::enter(const GroupStatus& now) {
         [&] { return sentence(name, " to end ", training_.news.step(now.step), " with the new members"); });
   };
   const std::unique_ptr<Bootstrap> members = node_->bootstrap(now.view.number, entry);
+  if (now.view.step == 0) {  // In later views all members are in a step.
+    const Blob all = members->allgather(bytes_in(is_in_step));
+    is_in_step = std::ranges::any_of(all, [](std::byte each) { return each != std::byte{0}; });
+  }
   const auto configuration = [&] {
     Config config = training_.config;
     if (!config.trace.empty()) {
@@ -193,12 +214,13 @@ void Member::enter(const GroupStatus& now) {
     return GroupNews::members_of(node, now.view);
   });
   training_.news.enter(std::move(persons), now.rank, now.view);
-  if (now.rank != 0) return;
+  if (now.rank != 0) return is_in_step;
   if (const std::size_t dropped = now.view.dropped.size(); dropped > 0) {
     log.warn(training_.news.step(now.step), " goes on without ", dropped, dropped == 1 ? " newcomer" : " newcomers",
              " with whom no sum could be made: ", last_error_);
   }
   node_->publish(log);
+  return is_in_step;
 }
 
 void Member::begin_wait(const GroupStatus& now) {

@@ -24,15 +24,21 @@ class Member {
   /// Blocks until the members have committed the step. Returns false if this process has been left out. The program
   /// then has its inputs back.
   [[nodiscard]] bool end_step();
+  /// Before the first step: enters a new view. Returns whether a member of that view is in its first step, or this
+  /// process has been left out.
+  [[nodiscard]] bool regroup();
   /// Says why the last view that has failed here made no sums.
   [[nodiscard]] const std::string& last_error() const noexcept { return last_error_; }
 
  private:
+  class RetryPolicy;
+
   [[nodiscard]] group::GroupStatus status() const;
   void note_progress(std::uint64_t calls) const;
   bool commit_step();
   void make_sums(const group::GroupStatus& now);
-  void enter(const group::GroupStatus& now);
+  void try_view(const group::GroupStatus& now, RetryPolicy& retries, FunctionRef<void()> work);
+  bool enter(const group::GroupStatus& now, bool is_in_step);
   void await_commit(const group::GroupStatus& now);
   void await_view(const group::GroupStatus& now);
   void mind_vote(const group::GroupStatus& now, double seconds, LongWait& wait);

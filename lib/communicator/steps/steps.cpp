@@ -152,6 +152,21 @@ void Steps::or_leave(FunctionRef<void()> work) {
   if (const Left* const left = std::get_if<Left>(&state_)) throw Error(left->cause);
 }
 
+bool Steps::regroup() {
+  training_.comm->expect_not_begun("goss_comm_regroup");
+  training_.comm->tensors().expect_no_calls();
+  bool has_begun = true;
+  or_leave([&] {
+    Member* const member = std::get_if<Member>(&state_);
+    if (member == nullptr) return;
+    training_.log.begin();
+    has_begun = member->regroup();
+    step_.rank = training_.comm->team().rank;
+    step_.size = training_.comm->team().size;
+  });
+  return has_begun;
+}
+
 // ---- A step --------------------------------------------------------------------------------------------------------
 
 Steps::Step Steps::begin() {

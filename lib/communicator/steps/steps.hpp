@@ -45,6 +45,8 @@ class Steps {
 
   void keep(const std::string& name, const KeptMemory::Block& block);
   void set_program_step(std::uint64_t step) noexcept { training_.news.set_program_step(step); }
+  /// See goss_comm_regroup.
+  [[nodiscard]] bool regroup();
   Step begin();
   void end();
   /// Tells the members that this process makes no further step. Does not block. The team works until a member needs

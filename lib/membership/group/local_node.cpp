@@ -108,7 +108,8 @@ void LocalNode::leave() {
   proposal_due_.reset();
   send_ballots();
   // A step that has not ended will not end with this member.
-  const StepProgress made{node_.ballots.step(), progress_.step == node_.ballots.step() ? progress_.calls : 0};
+  const bool is_in_step = progress_ && progress_->step == node_.ballots.step();
+  const StepProgress made{node_.ballots.step(), is_in_step ? progress_->calls : 0};
   const Leave leave{node_.ballots.view().number,
                     {made.step, std::min(made.calls, StepProgress::kAtEnd - 1)},
                     is_leaving_ ? std::optional(node_.ballots.first_view_without_vote()) : std::nullopt};
@@ -123,15 +124,38 @@ void LocalNode::on(NodeId from, const Leave& leave) {
   if (leave.excused_from) node_.ballots.excuse(from, *leave.excused_from);
 }
 
-/// At the end of a training all leave at the same point, one after the other: that must end nobody's last call.
+void LocalNode::on(NodeId from, const Begun& begun) {
+  begun_.insert_or_assign(from, begun.step);
+}
+
+/// At the end of a training all leave at the same point, one after the other: that must end nobody's last call. Nor may
+/// the vote end a call that a slower member makes between steps, since nobody repeats such a call.
 void LocalNode::miss_those_who_left() {
+  if (unmissed_.empty()) return;
+  tell_of_step();
   std::erase_if(unmissed_, [this](const auto& each) {
     const auto& [other, progress] = each;
     assert(have_left_.contains(other));
-    const bool is_missed =
-        progress < progress_ || node_.ballots.view().rank_of(other) < 0 || node_.ballots.wants_change();
+    const bool is_needed = progress_ && progress < *progress_ && have_all_begun(progress_->step);
+    const bool is_missed = is_needed || node_.ballots.view().rank_of(other) < 0 || node_.ballots.wants_change();
     if (is_missed) node_.ballots.notice(other, Reach::dead);
     return is_missed;
+  });
+}
+
+void LocalNode::tell_of_step() {
+  const auto told = begun_.find(id());
+  if (!progress_ || (told != begun_.end() && told->second == progress_->step)) return;
+  begun_.insert_or_assign(id(), progress_->step);
+  for (const NodeId member : node_.ballots.view().members) {
+    if (member != id()) node_.send(member, Begun{progress_->step});
+  }
+}
+
+bool LocalNode::have_all_begun(std::uint64_t step) const {
+  return std::ranges::all_of(node_.ballots.view().members, [&](NodeId member) {
+    const auto told = begun_.find(member);
+    return have_left_.contains(member) || (told != begun_.end() && told->second >= step);
   });
 }
 

@@ -62,7 +62,7 @@ class LocalNode {
   [[nodiscard]] auto take_other_groups() const noexcept { return node_.links.prober().take_other_groups(); }
   [[nodiscard]] auto take_stalled_hosts() const noexcept { return node_.links.take_stalled_hosts(); }
 
-  /// A member that has left is missed only when this member has come further.
+  /// A member that has left is missed only when this member has come further, and all members have begun this step.
   void note_progress(const StepProgress& progress);
   /// Sends a Leave to all. They take this node for dead, so it hears and decides nothing from then on.
   void leave();
@@ -79,10 +79,13 @@ class LocalNode {
   void on(NodeId from, SnapshotChunk chunk) { newcomer_.on(from, std::move(chunk)); }
   void on(NodeId /*from*/, const Referral& referral) const { node_.introduce({{referral.newcomer}}); }
   void on(NodeId from, const Leave& leave);
+  void on(NodeId from, const Begun& begun);
   void notice(NodeId other, Reach reach);
   void send_ballots();
   void leave_if_free();
   void miss_those_who_left();
+  void tell_of_step();
+  [[nodiscard]] bool have_all_begun(std::uint64_t step) const;
 
   NodeCore node_;
   MemberHalf member_{node_};
@@ -90,7 +93,8 @@ class LocalNode {
   std::optional<double> proposal_due_;  // It counts seconds of Clock.
   bool is_leaving_ = false;
   bool has_left_ = false;
-  StepProgress progress_;
+  std::optional<StepProgress> progress_;   // It is empty before the first step.
+  std::map<NodeId, std::uint64_t> begun_;  // These members, and this one, have said that they have begun that step.
   NodeIds have_left_;
   NodeIds were_left_out_;  // These nodes of have_left_ have gone because a view lacked them.
   NodeIds have_died_;

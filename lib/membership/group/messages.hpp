@@ -64,6 +64,10 @@ struct Leave {
   /// See Ballots::excuse(). Nothing if the sender leaves after an error, which must not let a minority go on.
   std::optional<std::uint64_t> excused_from;
 };
+/// The sender has heard a Leave, and its program has begun this step.
+struct Begun {
+  std::uint64_t step = 0;
+};
 /// What a newcomer gets of a tensor.
 struct TensorSnapshot {
   std::string codec;
@@ -87,7 +91,7 @@ struct SnapshotChunk {
 };
 
 struct Envelope {
-  using Content = std::variant<Message, JoinRequest, Refusal, Roster, Gathered, Leave, SnapshotChunk, Referral>;
+  using Content = std::variant<Message, JoinRequest, Refusal, Roster, Gathered, Leave, SnapshotChunk, Referral, Begun>;
 
   std::uint64_t group = 0;  ///< see Affiliation
   Content content;
@@ -113,6 +117,7 @@ inline auto fields(Roster& m) { return std::tie(m.members); }
 inline auto fields(Gathered& m) { return std::tie(m.view, m.exchange, m.bytes); }
 inline auto fields(StepProgress& m) { return std::tie(m.step, m.calls); }
 inline auto fields(Leave& m) { return std::tie(m.view, m.progress, m.excused_from); }
+inline auto fields(Begun& m) { return std::tie(m.step); }
 inline auto fields(TransferId& m) { return std::tie(m.view, m.step); }
 inline auto fields(TensorSnapshot& m) { return std::tie(m.codec, m.state, m.followed); }
 inline auto fields(SnapshotChunk& m) { return std::tie(m.transfer, m.step, m.rank, m.ranks, m.bytes, m.tensors, m.is_awaited, m.has_followup); }

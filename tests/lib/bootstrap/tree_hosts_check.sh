@@ -6,8 +6,9 @@ crowd=$1
 netlab() { "$(dirname "$0")/../../../scripts/labs/netlab.sh" -l "tree$$" -s 10.87.0 "$@"; }
 
 netlab up 4 none || { code=$?; echo "SKIPPED: nothing between hosts was tested"; exit $code; }
-log=$(mktemp)
-trap 'netlab down; rm -f "$log"' EXIT
+work=$(mktemp -d)
+log=$work/log
+trap 'netlab down; rm -rf "$work"' EXIT
 
 # On rank 0's host MASTER_ADDR stands for the loopback address, as a host's own name does on Debian. These ranks start
 # first, and so become the parents of the others.
@@ -15,11 +16,13 @@ meet() {
   local host address processes=()
   for host in 0 1 2 3; do
     address=10.87.0.1
-    [ $host -ne 0 ] || address=localhost
+    [ $host -ne 0 ] || address=127.0.1.1
+    echo "$address first" > "$work/hosts$host"
     # shellcheck disable=SC2016  # The inner shell expands these words.
-    netlab on $host -- env WORLD_SIZE=68 MASTER_ADDR=$address MASTER_PORT=29500 bash -c '
+    netlab on $host -- unshare --mount env WORLD_SIZE=68 MASTER_ADDR=first MASTER_PORT=29500 bash -c '
+      mount --bind "$4" /etc/hosts || exit
       for ((rank = 17 * $1; rank < 17 * $1 + 17; ++rank)); do RANK=$rank "$2" "$3" & ranks+=($!); done
-      for rank in "${ranks[@]}"; do wait "$rank" || exit; done' bash $host "$crowd" "$1" 2>>"$log" &
+      for rank in "${ranks[@]}"; do wait "$rank" || exit; done' bash $host "$crowd" "$1" "$work/hosts$host" 2>>"$log" &
     processes+=($!)
   done
   for process in "${processes[@]}"; do wait "$process" || { cat "$log"; exit 1; }; done

@@ -8,7 +8,7 @@
 
 #include "lib/api/guard.hpp"
 #include "lib/checkpoint/format.hpp"
-#include "lib/communicator/steps/newcomer.hpp"
+#include "lib/communicator/steps/steps.hpp"
 #include "lib/plan/sums/sum_transcript.hpp"
 #include "tests/support/members.hpp"
 #include "tests/support/warnings.hpp"
@@ -93,6 +93,68 @@ TEST_CASE("a member may leave while its call is under way") {
     ok(goss_step_end(comm.get()), "goss_step_end");
     expect(goss_comm_size(comm.get()) == 1 && std::abs(data[0] - 1) < 0.01, "a sum of ", data[0]);
   });
+}
+
+TEST_CASE("a departure breaks no call of a slower member that the leaver has finished") {
+  const std::string config = shrinking("codec=identity node=off progress=polling topology=complete");
+  ThreadGroup group(3);
+  std::latch has_left(1);
+  std::latch needs_leaver(1);
+  run_ranks(3, [&](int rank) {
+    CommHandle comm = make_comm(group, rank, config);
+    goss_tensor* const tensor = make_tensor(comm.get(), "w", {kCount}, "").release();  // It ends with the communicator.
+    std::vector<float> data(kCount, static_cast<float>(rank + 1));
+    goss_request* request = nullptr;
+    ok(goss_ibroadcast(tensor, data.data(), 0, &request), "goss_ibroadcast");
+    if (rank == 2) {
+      int is_done = 0;
+      ok(goss_test(&request, &is_done), "goss_test");
+      needs_leaver.wait();
+      std::this_thread::sleep_for(std::chrono::milliseconds(100));  // A vote would have begun by now.
+    }
+    ok(goss_wait(&request), "goss_wait");
+    expect(data.back() == 1, "a broadcast of ", data.back());
+    begin(comm.get());
+    if (rank == 0) {
+      comm->steps->leave();
+      return has_left.count_down();
+    }
+    has_left.wait();
+    ok(goss_iallreduce(tensor, data.data(), GOSS_SUM, &request), "goss_iallreduce");
+    if (rank == 1) needs_leaver.count_down();
+    ok(goss_wait(&request), "goss_wait");
+    ok(goss_step_end(comm.get()), "goss_step_end");
+    expect(goss_comm_size(comm.get()) == 2 && data.back() == 2, "a sum of ", data.back());
+  });
+}
+
+TEST_CASE("survivors regroup before the first step, and hear whether one of them has begun") {
+  for (const bool one_begins : {false, true}) {
+    const std::string config = shrinking("codec=identity");
+    ThreadGroup group(4);
+    std::latch have_registered(4);
+    run_ranks(4, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, config);
+      const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "");
+      have_registered.arrive_and_wait();
+      if (rank == 0) return;
+      int has_begun = -1;
+      if (rank != 3 || !one_begins) {
+        ok(goss_comm_regroup(comm.get(), &has_begun), "goss_comm_regroup");
+        // Rank 0 may have left after this view was made.
+        while (has_begun == 0 && goss_barrier(comm.get()) == GOSS_ERR_PEER) {
+          ok(goss_comm_regroup(comm.get(), &has_begun), "goss_comm_regroup");
+        }
+        expect(has_begun == int{one_begins} && goss_comm_rank(comm.get()) == rank - 1, "has_begun is ", has_begun);
+      }
+      std::vector<float> data(kCount, 1);
+      expect(begin(comm.get()).number == 0, "regrouping has counted as a step");
+      ok(goss_allreduce(tensor.get(), data.data(), GOSS_SUM), "goss_allreduce");
+      ok(goss_step_end(comm.get()), "goss_step_end");
+      expect(data.back() == 3, "a sum of ", data.back());
+      expect_refused(goss_comm_regroup(comm.get(), &has_begun), GOSS_ERR_ARGUMENT, "before the first goss_step_begin");
+    });
+  }
 }
 
 TEST_CASE("a change of the team that fails leaves the residuals where a checkpoint finds them") {

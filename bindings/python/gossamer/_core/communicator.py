@@ -20,6 +20,7 @@ from .closing import Closing
 from .config import encoded, read_value
 from .devices import Staged, copier_of
 from .errors import Error, Status, c_text, check, kind_of, refuse
+from .exits import has_failed
 from .groups import Group, Rendezvous, of_all_ranks, with_timeout
 from .library import library
 from .mpi import abort_at_exit, messages_of
@@ -471,6 +472,16 @@ class Comm(Closing):
                 each.write_back()
         check(status)
 
+    def regroup(self) -> bool:
+        """Connects the survivors anew, after a call before the first step has raised `PeerError`. End such calls with
+        `barrier`. Returns False if all survivors are to repeat them, and True if the first step is due."""
+        self._end_requests()
+        has_begun = ctypes.c_int()
+        status = library.goss_comm_regroup(self._handle, ctypes.byref(has_begun))
+        self.rank, self.size = library.goss_comm_rank(self._handle), library.goss_comm_size(self._handle)
+        check(status)
+        return bool(has_begun.value)
+
     def set_step(self, step: int) -> None:
         """Says in which of its own steps the program is. The lines about long waits and members then name that step."""
         check(library.goss_comm_set_step(self._handle, step))
@@ -890,9 +901,9 @@ class ShardedTensor(Tensor):
 
 @atexit.register
 def _close_all() -> None:
-    # A program that ends by an exception must not say farewell: the other ranks are to hear that it has failed.
+    # A program that has failed must not say farewell: the other ranks are to hear of the failure.
     try:
-        if getattr(sys, "last_type", None) is None:
+        if not has_failed():
             for comm in reversed(list(_open_communicators)):
                 comm.close()
         elif any(comm._open_streams for comm in _open_communicators):

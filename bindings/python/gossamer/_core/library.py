@@ -124,6 +124,7 @@ goss_status goss_comm_keep(goss_comm* comm, const char* name, void* memory, size
 goss_status goss_comm_keep_by(goss_comm* comm, const char* name, size_t bytes, goss_copy copy, void* context);
 goss_status goss_step_begin(goss_comm* comm, goss_step* step);
 goss_status goss_step_end(goss_comm* comm);
+goss_status goss_comm_regroup(goss_comm* comm, int* has_begun);
 goss_status goss_tensor_residual(goss_tensor* tensor, float* out);
 goss_status goss_tensor_set_residual(goss_tensor* tensor, const float* residual);
 goss_status goss_tensor_save(goss_tensor* tensor, void* buffer, size_t capacity, size_t* bytes);

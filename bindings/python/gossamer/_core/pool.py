@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Callable, NamedTuple, NoReturn
 from . import library as _library
 from .closing import Closing
 from .errors import ArgumentError, kind_of, refuse
+from .exits import watch_exits
 from .library import library
 from .requests import Request
 from .rows import Field
@@ -94,6 +95,7 @@ class Pool(Closing):
         comm._before_close.append(self.close)
         if how.stream:
             comm._open_streams.add(self)
+            watch_exits()  # Closing a stream waits for the other ranks.
 
     def add(self, *arrays: Any) -> None:
         """Copies rows, which wait for the next deal. The first dimension of each array counts the rows."""

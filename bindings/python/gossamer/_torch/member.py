@@ -63,6 +63,23 @@ class _Checkpoint(NamedTuple):
     is_in_local_step: bool  #: whether the step in which it was saved has yet to be counted
 
 
+class _Claim(NamedTuple):
+    """What a founder has to begin with. All founders take the state of the first rank with the greatest claim."""
+
+    saved_at: int  #: the step of its checkpoint, or -1
+    has_its_weights: bool  #: whether its module belongs to that checkpoint
+    is_loaded: bool
+
+
+@dataclasses.dataclass
+class _Founding:
+    """What a founder carries from one attempt to the next."""
+
+    own: _Claim
+    best: _Claim  #: of all that it has heard of
+    progress: Progress  #: which belongs to `own`
+
+
 class Member(abc.ABC):
     """Founds or joins the group, counts steps and batches, and hands the state to newcomers. A subclass is a strategy
     for keeping the members' models together. `Group` describes the public methods."""
@@ -77,6 +94,8 @@ class Member(abc.ABC):
         self._every = int(comm.config_value("every"))
         self._state = TrainingState(self.comm, weights, weights.optimisers.named, keep)
         self._share(0)
+        with contextlib.suppress(PeerError):  # All have the state if one returns. `_found` goes on with the survivors.
+            self.comm.barrier()
         self._state.keep_memory()
         self._progress = Progress()
         self._kept_progress = KeptProgress(self.comm)
@@ -164,27 +183,22 @@ class Member(abc.ABC):
     def _found(self, stop: int, start: Optional[int]) -> None:
         """The founders take over what the program has loaded since the Group was made. A newcomer does this alone."""
         self._expect_same_parameters()
-        is_loaded = self._was_loaded_before_start()
-        saved_at = -1 if self._checkpoint is None else self._progress.steps
-        own_state, checksum, _ = self._checkpoint or _Checkpoint({}, None, False)
+        is_loaded, checkpoint = self._was_loaded_before_start(), self._checkpoint
+        checksum = None if checkpoint is None else checkpoint.checksum
         has_its_weights = checksum is None or checksum == self._weights.checksum()
-        everybodys = gather_json(self.comm, [saved_at, has_its_weights, is_loaded])
-        root = everybodys.index(max(everybodys))  # the first rank with the newest checkpoint
-        newest, root_has_its_weights, _ = everybodys[root]
-        resumes, all_resume = newest >= 0, all(theirs == newest >= 0 and whole for theirs, whole, _ in everybodys)
-        if not root_has_its_weights and self.rank >= 0:  # A newcomer gets the members' state anyway.
-            self._leave()
-            refuse(f"the module of rank {root} {OTHER_WEIGHTS}")
-        if resumes and not all_resume:
-            state = broadcast_state(self.comm, own_state, root)
-            if saved_at != newest:
-                self._restore(state)
-        if all_resume:
-            self._share_midway(root)
-        else:
-            self._share(root)
-        progress = self._progress
-        progress.stop = stop
+        own = _Claim(-1 if checkpoint is None else self._progress.steps, has_its_weights, is_loaded)
+        founding = _Founding(own, own, self._progress)
+        while True:
+            try:
+                self._begin_together(founding, stop, start)
+                return self.comm.barrier()
+            except PeerError:
+                if self.comm.regroup():
+                    return None
+
+    def _begin_together(self, founding: _Founding, stop: int, start: Optional[int]) -> None:
+        root, resumes = self._take_best_state(founding)
+        progress = dataclasses.replace(founding.progress, stop=stop)
         if start is not None and not resumes:  # as if these ranks had made the steps before
             progress.next_batch = -(-start // self._every) * self._every * self.comm.size
         progress.steps = progress.steps if start is None else start
@@ -195,15 +209,32 @@ class Member(abc.ABC):
             tell_of_checkpoint(self.comm, self._progress.steps, root, host)
         self._has_loaded = False
         self._start(resumes)
-        self._await_start_of_all()
 
-    def _await_start_of_all(self) -> None:
-        """The calls above are in no step, so they are not repeated. Leaving now would break them for slower members."""
-        try:
-            self.comm.barrier()
-        except Error as error:
-            if error.status is not Status.PEER:  # This member has all it needs. Its first step finds out who is gone.
-                raise
+    def _take_best_state(self, founding: _Founding) -> tuple[int, bool]:
+        """Returns the rank whose state all founders now have, and whether that state is a checkpoint's."""
+        everybodys = gather_json(self.comm, [founding.own, founding.best])
+        claims = [_Claim(*own) for own, _ in everybodys]
+        best = founding.best = max(_Claim(*heard) for _, heard in everybodys)
+        if best not in claims:
+            self._leave()
+            refuse("the only member with the loaded state has died while it handed that state round: start again")
+        root = claims.index(best)
+        if not best.has_its_weights and self.rank >= 0:  # A newcomer gets the members' state anyway.
+            self._leave()
+            refuse(f"the module of rank {root} {OTHER_WEIGHTS}")
+        resumes = best.saved_at >= 0
+        all_resume = resumes and all(each.saved_at == best.saved_at and each.has_its_weights for each in claims)
+        if resumes and not all_resume:
+            state = broadcast_state(self.comm, self._checkpoint.state if self._checkpoint else {}, root)
+            if founding.own.saved_at != best.saved_at:
+                self._restore(state)
+                founding.progress = self._progress
+        if all_resume:
+            self._share_midway(root)
+        else:
+            self._share(root)
+        founding.own = best
+        return root, resumes
 
     def _was_loaded_before_start(self) -> bool:
         return self._weights.were_loaded() or self._has_loaded

@@ -125,7 +125,7 @@ class Endpoint {
   /// messages only.
   [[nodiscard]] virtual Received received_from(int /*peer*/) const noexcept { return {}; }
   /// A peer whose connection has been lost, once for each. No transfer need fail of such a loss: a send may have been
-  /// done before its message was lost. Only endpoints with a network of their own report such peers.
+  /// done before its message was lost. An endpoint that announces failures also reports a peer that has ended.
   virtual std::optional<int> take_lost_peer() noexcept { return std::nullopt; }
   /// Tells whose fault a lost connection is. While the link is `in_doubt`, progress() is finding that out. Endpoints
   /// that share their network with the control connections need not know: the control connections are then lost, too.

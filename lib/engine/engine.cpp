@@ -571,7 +571,7 @@ void Engine::check_peers(Clock::time_point now) {
   timeouts_.count_answers(now);
   end_doubts(now);
   if (detector_ != nullptr) check_lost_peers(now);
-  detector_ != nullptr ? check_farewells(now) : check_departures();
+  detector_ != nullptr ? check_farewells(now) : check_departures(now);
   if (has_failed_.load(std::memory_order_relaxed)) return;
   if (const auto failure = timeouts_.check(now, with_delays(Timeouts::kRollCallInterval))) fail_all(*failure);
   if (now - last_minded_ >= Seconds(kInterruptionSeconds)) mind_long_waits(now);
@@ -841,16 +841,21 @@ void Engine::check_farewells(Clock::time_point now) {
   }
 }
 
-/// Without control connections only the endpoint hears of a farewell. It fails the transfers with that rank by itself,
-/// but not the waits in shared memory.
-void Engine::check_departures() {
+/// Without control connections only the endpoint hears of a farewell or a failure. It fails the transfers with that
+/// rank by itself, but not the waits in shared memory. Those may be for a rank that is no peer.
+void Engine::check_departures(Clock::time_point now) {
+  constexpr auto kLastWrites = std::chrono::milliseconds(500);  // A wait may not have seen them yet.
   while (const std::optional<int> peer = halted_ ? std::nullopt : endpoint_->take_lost_peer()) {
-    lost_peers_.emplace_back(*peer, Clock::time_point());
+    lost_peers_.emplace_back(*peer, now);
   }
-  for (const Wait* wait = waiting_; wait != nullptr && !lost_peers_.empty(); wait = wait->next_) {
-    const auto is_awaited = [&](const auto& lost) { return lost.first == wait->transfer_.peer; };
-    if (wait->queued_ || std::ranges::none_of(lost_peers_, is_awaited)) continue;
-    return on_failure(departure_from(*wait));
+  for (const auto& [peer, lost] : lost_peers_) {
+    for (const Wait* wait = waiting_; wait != nullptr; wait = wait->next_) {
+      const Clock::time_point since = std::max({lost, wait->since_, timeouts_.counted_from()});
+      if (wait->queued_ || now - since < with_delays(kLastWrites)) continue;
+      if (peer == wait->transfer_.peer) return on_failure(departure_from(*wait));
+      if (!wait->call_.awaits_ranks() || !wait->call_.needs_all_ranks()) continue;
+      if (const std::optional<Failure> failure = announced_by(peer)) return on_failure(*failure);
+    }
   }
 }
 

@@ -268,7 +268,7 @@ class Engine {
   [[nodiscard]] std::optional<Failure> announced_by(int peer) const;
   [[nodiscard]] Failure failure_of_connection(int peer, Status status) const;
   void check_farewells(Clock::time_point now);
-  void check_departures();
+  void check_departures(Clock::time_point now);
   [[nodiscard]] Failure departure_from(const Wait& wait) const;
 
   MessageMemory& memory_;

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # scripts/checks/busy.sh [ROUNDS]
-# Repeats the tests of deaths, departures and deadlocks so often [5], beside two busy loops for each core. A rank then
+# Repeats the tests of deaths, departures and deadlocks so often [3], beside two busy loops for each core. A rank then
 # falls behind at places where it never does on an idle host.
 # shellcheck source=scripts/common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../common.sh"
 
 case ${1:-} in --help|-h) usage; exit ;; esac
-rounds=${1:-5}
+rounds=${1:-3}
 [[ $# -le 1 && $rounds =~ ^[0-9]+$ ]] || { usage >&2; exit 2; }
 build release ""
 

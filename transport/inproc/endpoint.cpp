@@ -32,6 +32,7 @@ class InprocEndpoint final : public Endpoint {
   void abandon(Transfer& transfer) noexcept override;
   void announce_failure(Bytes cause) noexcept override { mailbox_->close(rank_, cause); }
   [[nodiscard]] Bytes cause_of(int peer) const noexcept override;
+  std::optional<int> take_lost_peer() noexcept override { return mailbox_->take_closed_sender(); }
   [[nodiscard]] int event_fd() const noexcept override { return mailbox_->event_fd(); }
   bool arm() override { return mailbox_->arm(); }
   [[nodiscard]] std::string describe() const override;

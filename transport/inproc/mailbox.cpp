@@ -168,6 +168,12 @@ Bytes Mailbox::cause() noexcept {
   return Bytes(cause_).first(cause_bytes_);
 }
 
+std::optional<int> Mailbox::take_closed_sender() noexcept {
+  const std::lock_guard lock(mutex_);
+  if (taken_senders_ == closed_senders_.size()) return std::nullopt;
+  return closed_senders_[taken_senders_++];
+}
+
 void Mailbox::sender_closed(int sender) noexcept {
   const std::lock_guard lock(mutex_);
   if (closed_) return;

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <vector>
 
 #include "base/fd.hpp"
@@ -46,6 +47,8 @@ class Mailbox : public std::enable_shared_from_this<Mailbox> {
   void close(int rank, Bytes cause = {});
   /// What close() was given. The bytes stay as long as the mailbox.
   [[nodiscard]] Bytes cause() noexcept;
+  /// A rank whose mailbox this one follows, and which has closed it. Each such rank comes once.
+  std::optional<int> take_closed_sender() noexcept;
 
  private:
   void complete(Operation& operation) noexcept;
@@ -56,6 +59,7 @@ class Mailbox : public std::enable_shared_from_this<Mailbox> {
   MatchTable<Operation> sends_;
   MatchTable<Operation> receives_;
   std::vector<int> closed_senders_;
+  std::size_t taken_senders_ = 0;  // of those
   std::vector<std::weak_ptr<Mailbox>> followers_;
   bool closed_ = false;
   std::array<std::byte, kLongestCause> cause_{};  // The failure may be a lack of memory.

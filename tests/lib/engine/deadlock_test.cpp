@@ -66,6 +66,18 @@ TEST_CASE("random programs end with right sums, or with a deadlock where they mu
   }
 }
 
+TEST_CASE("threads that wait in shared memory hear that a rank has left, also if it is not their neighbour") {
+  ThreadGroup group(6);
+  run_ranks(6, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, "transport=inproc topology=ring shortcuts=off node=on timeout=60");
+    const TensorHandle tensor = make_tensor(comm.get(), "a", {1}, "");
+    float value = 0;
+    if (rank == 4) return;
+    const goss_status status = goss_allreduce(tensor.get(), &value, GOSS_SUM);
+    expect(status == GOSS_ERR_PEER, said(status));
+  });
+}
+
 TEST_CASE("all ranks hear which rank is in which call") {
   const std::string words =
       "mismatch: rank 2 is in all-reduce of 'a', ranks 4 5 in all-reduce of 'b', the others in barrier";

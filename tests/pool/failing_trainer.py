@@ -24,4 +24,6 @@ if comm.rank == 2:
     trainers.Barrier()
 if sys.argv[1] == "exits":
     sys.exit("a bug in the trainer")
+if sys.argv[1] == "aborts":
+    raise SystemExit("a bug in the trainer")
 raise ValueError("a bug in the trainer")

@@ -24,12 +24,13 @@ foreach(flavour ${GOSSAMER_MPI_FLAVOURS})
   target_compile_options(pool_slow_trainer.${flavour} PRIVATE -O3)
 endforeach()
 if(MPIRUN_openmpi STREQUAL /usr/bin/mpirun.openmpi)  # Debian's mpi4py is for Debian's Open MPI.
-  foreach(how raises exits catches)
+  set(runner_for_aborts -m mpi4py)
+  foreach(how raises exits catches aborts)
     add_mpi_test(pool.trainer_${how} openmpi 3 env GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>
-      PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python /usr/bin/python3 -B ${CMAKE_CURRENT_LIST_DIR}/failing_trainer.py
-      ${how})
+      PYTHONPATH=${PROJECT_SOURCE_DIR}/bindings/python /usr/bin/python3 -B ${runner_for_${how}}
+      ${CMAKE_CURRENT_LIST_DIR}/failing_trainer.py ${how})
   endforeach()
-  set_tests_properties(pool.trainer_raises.openmpi.n3 pool.trainer_exits.openmpi.n3
+  set_tests_properties(pool.trainer_raises.openmpi.n3 pool.trainer_exits.openmpi.n3 pool.trainer_aborts.openmpi.n3
     PROPERTIES PASS_REGULAR_EXPRESSION "a bug in the trainer" TIMEOUT 60)
 endif()
 

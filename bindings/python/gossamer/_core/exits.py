@@ -23,7 +23,16 @@ class _Exit(SystemExit):
 
 @functools.cache
 def watch_exits() -> None:
-    """From now on `has_failed` knows of `sys.exit`."""
+    """From now on `has_failed` knows of `sys.exit`, and under `python -m mpi4py` of every exit."""
+    mpi: Any = sys.modules.get("mpi4py.MPI")
+    if set_abort_status := getattr(mpi, "_set_abort_status", None):
+
+        def note_abort(status: int) -> None:
+            global _has_failed
+            _has_failed = status != 0
+            set_abort_status(status)
+
+        mpi._set_abort_status = note_abort
     plain = sys.exit
 
     @functools.wraps(plain)

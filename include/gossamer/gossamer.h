@@ -358,9 +358,11 @@ GOSS_API goss_status goss_mix_flush(goss_tensor* tensor);
  * counts each rank by its push-sum weight. The call counts no step.
  *
  * - If `mean` is `model`, a training may go on from the mean. Call it so at the end of gossip, and before one rank
- *   saves the model. Under mixing=mean that call is a flush. Under mixing=pairwise it includes the exchanges that are
- *   under way.
+ *   saves the model. Under mixing=mean that call is a flush.
  * - If `mean` is another array, the training is not changed. Call it so to evaluate the mean model.
+ *
+ * Under mixing=pairwise the mean includes the exchanges that are under way, and those that no pull has added yet. A
+ * rank takes part in no further exchange until its next push or pull.
  *
  * Under on_failure=continue the mean is that of the ranks that live and can reach each other. If a rank dies during the
  * call, the other ranks may get different means: call the function again then.

@@ -1,7 +1,10 @@
+#include <algorithm>
+#include <array>
 #include <optional>
 #include <utility>
 #include <variant>
 
+#include "base/checksum.hpp"
 #include "lib/api/calls.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
 #include "lib/gossip/registry.hpp"
@@ -127,40 +130,73 @@ goss_tensor* tensor_of(goss_request* request) {
   return reinterpret_cast<goss_tensor*>(request);
 }
 
-/// Replaces the values by their sums over all ranks, or under on_failure=continue over the ranks that live.
+template <typename Number>
+void add_up(Communicator& comm, std::span<Number> values) {
+  const DType type = std::is_same_v<Number, double> ? DType::float64 : DType::float32;
+  Exchange sum = comm.take_unregistered({type, values.size(), "identity", Reduction::sum});
+  sum.request.data = reinterpret_cast<std::byte*>(values.data());
+  make(sum);
+}
+
+/// Sums each byte of a checksum and its square, since numbers are equal if and only if their variance is 0. Collective.
+bool are_alike_on_all_ranks(Communicator& comm, std::span<const double> values) {
+  const std::uint64_t checksum = checksum_of(std::as_bytes(values));
+  std::array<double, 2 * sizeof checksum> sums{};
+  for (std::size_t i = 0; i < sizeof checksum; ++i) {
+    sums[2 * i] = static_cast<std::uint8_t>(checksum >> (8 * i));
+    sums[2 * i + 1] = sums[2 * i] * sums[2 * i];
+  }
+  add_up(comm, std::span<double>(sums));
+  for (std::size_t i = 0; i < sums.size(); i += 2) {
+    if (sums[i] * sums[i] != comm.team().size * sums[i + 1]) return false;
+  }
+  return true;
+}
+
+/// Replaces the values by their sums over all ranks, or under on_failure=continue over the ranks that live. Between all
+/// ranks the values travel as float32, unless the tensor is wider.
 void sum_over_ranks(TensorSlot& slot, std::span<double> values) {
   Communicator& comm = *slot.comm;
   if (comm.team().config.survives) {
     comm.start(slot, "mean of the models", Form::blocking, [&] { return slot.tensor->sum_among_survivors(values); });
     return comm.wait(slot);
   }
-  Exchange sum = comm.take_unregistered({DType::float64, values.size(), "identity", Reduction::sum});
-  sum.request.data = reinterpret_cast<std::byte*>(values.data());
-  make(sum);
+  if (slot.tensor->shape().dtype == DType::float64 || values.size() == 1) return add_up(comm, values);
+  if (are_alike_on_all_ranks(comm, values)) {  // A sum in float32 would round the mean of equal models.
+    for (double& value : values) value *= comm.team().size;
+    return;
+  }
+  std::vector<float> narrow(values.size());
+  std::ranges::transform(values, narrow.begin(), [](double each) { return static_cast<float>(each); });
+  add_up(comm, std::span(narrow));
+  std::ranges::copy(narrow, values.begin());
 }
 
-/// Under mixing=pairwise: waits until all ranks have ended their exchanges, and adds this rank's to `model`. Afterwards
-/// this rank swaps no model until its next push or pull. Collective.
-void end_exchanges(TensorSlot& slot, MutableBytes model) {
+/// Under mixing=pairwise: waits until all ranks have ended their exchanges, and adds this rank's to `model`. This rank
+/// declines invitations to any tensor until its next push or pull: else the rank that ends last would train all models.
+/// Collective.
+void end_exchanges(TensorSlot& slot, MutableBytes model, Tensor::ForMean last) {
   constexpr double kSecondsBetweenCounts = 0.002;
   Tensor& tensor = *slot.tensor;
-  const auto take = [&] {
-    tensor.prepare_mailbox();
-    slot.comm->start(slot, "mean of the models", Form::blocking, [&] { return tensor.take_exchanges(model); });
+  const auto ask = [&](Tensor::ForMean what) {
+    slot.comm->start(slot, "mean of the models", Form::blocking, [&] { return tensor.prepare_mean(model, what); });
     slot.comm->wait(slot);
   };
-  // The ranks count at different moments. So after one count of 0 an invited rank may still be swapping.
-  for (int quiet_counts = 0; quiet_counts < 2;) {
-    double exchanging = tensor.mailbox() != nullptr && tensor.mailbox()->is_exchanging() ? 1 : 0;
-    sum_over_ranks(slot, {&exchanging, 1});
-    quiet_counts = exchanging == 0 ? quiet_counts + 1 : 0;
-    if (exchanging == 0) continue;
-    take();  // A rank replies only once it has a model.
+  const auto is_any_exchanging = [&] {
+    double count = tensor.mailbox() != nullptr && tensor.mailbox()->is_exchanging() ? 1 : 0;
+    sum_over_ranks(slot, {&count, 1});
+    return count > 0;
+  };
+  for (const TensorSlot* const each : slot.comm->tensors().registered()) {
+    if (each->tensor->mailbox() != nullptr) each->tensor->mailbox()->pause();
+  }
+  if (tensor.mailbox() != nullptr) ask(Tensor::ForMean::pause);  // The driving thread may just have accepted.
+  while (is_any_exchanging()) {
+    tensor.prepare_mailbox();
+    ask(Tensor::ForMean::pause);
     tensor.team().engine->linger(kSecondsBetweenCounts, [] { return false; });
   }
-  if (tensor.mailbox() == nullptr) return;
-  take();
-  tensor.mailbox()->restore(tensor.mailbox()->state());
+  if (tensor.mailbox() != nullptr) ask(last);
 }
 
 }  // namespace
@@ -252,7 +288,8 @@ goss_status goss_mix_mean(goss_tensor* tensor, const void* model, void* mean) {
     std::vector<std::byte> values(mixed.shape().bytes());
     slot.data.copy(values.data(), model, values.size());
     const GossipMethod& method = find_gossip_method(mixed.team().gossip.mixing);
-    if (model == mean && std::holds_alternative<PairwiseAverages>(method.kind)) end_exchanges(slot, values);
+    if (std::holds_alternative<PairwiseAverages>(method.kind))
+      end_exchanges(slot, values, model == mean ? Tensor::ForMean::take : Tensor::ForMean::look);
     mixed.find_mean(values, [&](std::span<double> part) { sum_over_ranks(slot, part); });
     slot.data.copy(out, values.data(), values.size());
     if (model == mean) mixed.go_on_from(values);

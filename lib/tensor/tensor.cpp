@@ -187,7 +187,8 @@ void Tensor::prepare_mailbox() {
                               .shape = shape(),
                               .models = Tag::of_call(Tag::id_of(name()), number),
                               .answers = Tag::of_call(Tag::id_of(name()), number + 1),
-                              .random = plan_.random().at(0).own});
+                              .random = plan_.random().at(0).own,
+                              .log = team().log});
   });
 }
 
@@ -202,9 +203,9 @@ Task Tensor::pull(const CallData& model, int& messages) {
   return plan_.counted(pull_models(model, messages), model.refusal);
 }
 
-Task Tensor::take_exchanges(MutableBytes model) {
+Task Tensor::prepare_mean(MutableBytes model, ForMean what) {
   plan_.call().begin("mean", Tag(), Needs::neighbours);
-  return plan_.counted(pull_unchecked(model), {});
+  return plan_.counted(ask_mailbox(model, what), {});
 }
 
 /// Every push and pull begins here. From the first such call on, messages are also received between calls.
@@ -236,10 +237,18 @@ Task Tensor::pull_models(CallData model, int& messages) {
   co_await mailbox_->pull(plan_.call(), MutableBytes(model.data, shape().bytes()), messages);
 }
 
-Task Tensor::pull_unchecked(MutableBytes model) {
+Task Tensor::ask_mailbox(MutableBytes model, ForMean what) {
   open_mailbox();
-  int messages = 0;
-  co_await mailbox_->pull(plan_.call(), model, messages);
+  if (what == ForMean::pause) {
+    mailbox_->pause();
+    mailbox_->offer(model);
+  } else if (what == ForMean::look) {
+    mailbox_->add_unpulled(model);
+  } else {
+    int messages = 0;
+    co_await mailbox_->pull(plan_.call(), model, messages);
+    mailbox_->restore(mailbox_->state());
+  }
 }
 
 Task Tensor::close_mailbox() {

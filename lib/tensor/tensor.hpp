@@ -103,8 +103,11 @@ class Tensor {
   void prepare_mailbox();
   Task push(const CallData& model);
   Task pull(const CallData& model, int& messages);
-  /// Like pull(), for the copy of a model that goss_mix_mean has made. That copy may have NaN.
-  Task take_exchanges(MutableBytes model);
+  /// What goss_mix_mean asks of the mailbox: to begin no exchange, to add the unpulled ones to the model, or to pull
+  /// them and begin anew.
+  enum class ForMean : std::uint8_t { pause, look, take };
+  /// `model` is a copy, and may have NaN.
+  Task prepare_mean(MutableBytes model, ForMean what);
   /// Null before prepare_mailbox().
   [[nodiscard]] Asynchronous* mailbox() const noexcept { return mailbox_.get(); }
   /// Ends all that goes on between calls. Blocks. This function must be called while the team is connected.
@@ -130,7 +133,7 @@ class Tensor {
   void wait_for_round() const;
   void open_mailbox();
   void expect_usable(const CallData& model) const;
-  Task pull_unchecked(MutableBytes model);
+  Task ask_mailbox(MutableBytes model, ForMean what);
   Task push_model(CallData model);
   Task pull_models(CallData model, int& messages);
   Task close_mailbox();

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/dtype.hpp"
+#include "base/log.hpp"
 #include "base/philox.hpp"
 #include "lib/engine/call.hpp"
 #include "lib/gossip/gossip_choice.hpp"
@@ -32,6 +33,12 @@ class Asynchronous {
   /// Mixes into `model` what neighbours have sent. Sets `messages` to the number of models mixed in since the last
   /// pull.
   virtual Task pull(Call& call, MutableBytes model, int& messages) = 0;
+  /// For methods with partners: this rank begins no exchange until its next push or pull. Any thread.
+  virtual void pause() noexcept {}
+  /// Lets a rank reply that has made no push or pull.
+  virtual void offer(Bytes /*model*/) {}
+  /// Adds to `model` what the next pull will add.
+  virtual void add_unpulled(MutableBytes /*model*/) const {}
   /// Gives up on all messages under way. No push or pull may follow.
   virtual void close() = 0;
 
@@ -59,6 +66,7 @@ struct AsynchronousSetup {
   Tag models;           ///< of messages that carry models; nothing else has this tag
   Tag answers;          ///< of the short messages beside these; nothing else has this tag
   RandomStream random;  ///< this rank's own, for the choice of neighbours
+  Log log{0, LogLevel::error};
 };
 
 /// What the configured gossip method does without rounds: pairwise averages, or else push-sum. Throws `argument` if the

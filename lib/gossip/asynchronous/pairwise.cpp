@@ -1,6 +1,7 @@
 #include "lib/gossip/asynchronous/pairwise.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <utility>
 
 #include "compress/kernels/kernels.hpp"
@@ -11,6 +12,7 @@ namespace gossamer {
 Pairwise::Pairwise(const AsynchronousSetup& setup)
     : engine_(setup.engine),
       topology_(setup.topology),
+      log_(setup.log),
       models_(setup.models),
       words_(setup.answers),
       random_(setup.random),
@@ -18,10 +20,7 @@ Pairwise::Pairwise(const AsynchronousSetup& setup)
       bytes_(setup.shape.bytes()),
       own_(bytes_),
       change_(engine_.memory(), bytes_),
-      sent_(engine_.memory(), bytes_),
-      received_(engine_.memory(), bytes_),
-      sending_(engine_),
-      receiving_(engine_) {
+      spare_(std::make_unique<Exchange>(engine_, bytes_)) {
   for (const int rank : neighbours_of(topology_, engine_.rank(), &Neighbourhood::in))
     neighbours_.emplace_back(engine_, rank);
 }
@@ -49,36 +48,85 @@ Task Pairwise::push(Call& call, Bytes model) {
   forget_before_restore();
   std::ranges::copy(model, own_.bytes().begin());
   begun_ = true;
-  const std::vector<Edge> around = topology_.at(call.engine.rank(), state_.pushes).out;
-  const std::uint32_t random = random_.words(state_.pushes++)[0];
-  if (stage_ == Stage::idle && !around.empty()) {
-    Neighbour& chosen = *std::ranges::find(neighbours_, around[random % around.size()].rank, &Neighbour::rank);
-    if (!chosen.is_lost() && !chosen.invitation.flight.under_way() && !engine_.failed(chosen.rank)) {
-      say(chosen.rank, chosen.invitation, Word::invites);
-      partner_ = &chosen;
-      stage_ = Stage::inviting;
-    }
-  }
+  is_paused_ = false;
+  set_slow_exchange_aside();
+  if (spare_) invite(topology_.at(call.engine.rank(), state_.pushes).out, random_.words(state_.pushes)[0]);
+  ++state_.pushes;
   call.traffic = std::exchange(traffic_, {});
   co_return;
 }
 
 Task Pairwise::pull(Call& call, MutableBytes model, int& messages) {
-  forget_before_restore();
-  if (!std::exchange(begun_, true)) std::ranges::copy(model, own_.bytes().begin());
-  if (exchanges_ > 0) {
-    for (const MutableBytes each : {model, own_.bytes()}) kernels::add_scaled(dtype_, each, change_.bytes(), 1);
-  }
+  offer(model);
+  is_paused_ = false;
+  for (const MutableBytes each : {model, own_.bytes()}) add_unpulled(each);
   messages = std::exchange(exchanges_, 0);
   call.traffic = std::exchange(traffic_, {});
   co_return;
 }
 
+void Pairwise::offer(Bytes model) {
+  forget_before_restore();
+  if (!std::exchange(begun_, true)) std::ranges::copy(model, own_.bytes().begin());
+}
+
+void Pairwise::add_unpulled(MutableBytes model) const {
+  if (exchanges_ > 0) kernels::add_scaled(dtype_, model, change_.bytes(), 1);
+}
+
 void Pairwise::close() {
   engine_.remove_handler(*this);
   neighbours_.clear();
-  sending_.abandon();
-  receiving_.abandon();
+}
+
+// ---- Exchanges ------------------------------------------------------------------------------------------------------
+
+void Pairwise::invite(std::span<const Edge> around, std::uint32_t random) {
+  std::vector<Neighbour*> free;
+  for (const Edge& edge : around) {
+    Neighbour& each = *std::ranges::find(neighbours_, edge.rank, &Neighbour::rank);
+    const bool is_reached = !each.is_lost() && !engine_.failed(each.rank);
+    if (is_reached && !each.exchange && !each.invitation.flight.under_way()) free.push_back(&each);
+  }
+  if (free.empty()) return;
+  Neighbour& chosen = *free[random % free.size()];
+  say(chosen.rank, chosen.invitation, Word::invites);
+  begin_exchange(chosen);
+}
+
+/// Only one swap is set aside at a time. Each swap moves a model by half of a difference, so more would overshoot.
+void Pairwise::set_slow_exchange_aside() {
+  constexpr Seconds kLeastPatience{0.25};
+  constexpr Seconds kUntilWarning{10};
+  const bool is_swap_aside = std::ranges::any_of(neighbours_, [](const Neighbour& each) {
+    return each.exchange && each.exchange->is_set_aside && each.exchange->is_swapping;
+  });
+  for (const Neighbour& neighbour : neighbours_) {
+    Exchange* const exchange = neighbour.exchange.get();
+    const Seconds age = exchange == nullptr ? Seconds(0) : Clock::now() - exchange->since;
+    if (age < std::max(kLeastPatience, 4 * usual_)) continue;
+    const bool may_be_slow_link = exchange->is_swapping && usual_ == Seconds(0);
+    if (age >= kUntilWarning && !may_be_slow_link && !std::exchange(exchange->is_named, true)) {
+      log_.warn("rank ", neighbour.rank, " has not answered for ", std::lround(age.count()),
+                " s, and takes no part in the gossip meanwhile. The next flush will wait for that rank");
+    }
+    if (exchange->is_set_aside || (exchange->is_swapping && is_swap_aside) || neighbours_.size() == 1) continue;
+    spare_ = std::make_unique<Exchange>(engine_, bytes_);
+    exchange->is_set_aside = true;
+  }
+}
+
+void Pairwise::begin_exchange(Neighbour& partner) {
+  partner.exchange = std::move(spare_);
+  partner.exchange->since = Clock::now();
+  partner.exchange->is_swapping = partner.exchange->is_named = false;
+  ++open_exchanges_;
+}
+
+void Pairwise::end_exchange(Neighbour& partner) {
+  std::unique_ptr<Exchange> ended = std::move(partner.exchange);
+  if (!ended->is_set_aside) spare_ = std::move(ended);
+  --open_exchanges_;
 }
 
 // ---- Messages -------------------------------------------------------------------------------------------------------
@@ -86,8 +134,11 @@ void Pairwise::close() {
 bool Pairwise::on_progress() {
   forget_before_restore();
   if (!begun_) return false;
-  bool any = leave_lost_partner() || end_swap();
-  for (Neighbour& neighbour : neighbours_) any |= hear(neighbour);
+  bool any = false;
+  for (Neighbour& neighbour : neighbours_) {
+    any |= neighbour.exchange && (leave_if_lost(neighbour) || end_swap(neighbour));
+    any |= hear(neighbour);
+  }
   return any;
 }
 
@@ -108,60 +159,62 @@ bool Pairwise::hear(Neighbour& neighbour) {
   const auto word = static_cast<Word>(neighbour.heard.buffer.bytes()[0]);
   traffic_.received += sizeof(Word);
   listen(neighbour);
-  if (stage_ == Stage::inviting && partner_ == &neighbour) {
+  if (neighbour.exchange && !neighbour.exchange->is_swapping) {
     if (word == Word::declines) {
-      stage_ = Stage::idle;
+      end_exchange(neighbour);
     } else {
       begin_swap(neighbour);
     }
   } else if (word == Word::invites) {
-    const bool accepts = stage_ == Stage::idle;
+    const bool accepts = spare_ && !neighbour.exchange && !is_paused_;
     say(neighbour.rank, neighbour.reply, accepts ? Word::accepts : Word::declines);
-    if (accepts) begin_swap(neighbour);
+    if (!accepts) return true;
+    begin_exchange(neighbour);
+    begin_swap(neighbour);
   }
   return true;
 }
 
 void Pairwise::begin_swap(Neighbour& partner) {
-  partner_ = &partner;
-  stage_ = Stage::swapping;
-  receiving_.receive(partner.rank, models_.from_rank(Phase::push, partner.rank), received_.bytes());
+  Exchange& swap = *partner.exchange;
+  swap.is_swapping = true;
+  swap.receiving.receive(partner.rank, models_.from_rank(Phase::push, partner.rank), swap.received.bytes());
   // Halves travel, since their difference is the move, and cannot overflow.
   summands_.assign({own_.bytes().data(), change_.bytes().data()});
   summands_.resize(exchanges_ > 0 ? 2 : 1);
-  kernels::sum(dtype_, summands_, 0.5, sent_.bytes(), nullptr);
-  sending_.send(partner.rank, models_.from_rank(Phase::push, engine_.rank()), sent_.bytes(), traffic_);
+  kernels::sum(dtype_, summands_, 0.5, swap.sent.bytes(), nullptr);
+  swap.sending.send(partner.rank, models_.from_rank(Phase::push, engine_.rank()), swap.sent.bytes(), traffic_);
 }
 
 /// Moves this rank's model by half of the difference, if both models have arrived. False: there was nothing to do.
-bool Pairwise::end_swap() {
-  if (stage_ != Stage::swapping || sending_.under_way() || receiving_.under_way()) return false;
-  if (!arrived_whole(receiving_, partner_->rank, bytes_)) return false;
-  kernels::add_scaled(dtype_, received_.bytes(), sent_.bytes(), -1);
+bool Pairwise::end_swap(Neighbour& partner) {
+  Exchange& swap = *partner.exchange;
+  if (!swap.is_swapping || swap.sending.under_way() || swap.receiving.under_way()) return false;
+  if (!arrived_whole(swap.receiving, partner.rank, bytes_)) return false;
+  kernels::add_scaled(dtype_, swap.received.bytes(), swap.sent.bytes(), -1);
   if (exchanges_ == 0) {
-    std::swap(change_, received_);
+    std::swap(change_, swap.received);
   } else {
-    kernels::add_scaled(dtype_, change_.bytes(), received_.bytes(), 1);
+    kernels::add_scaled(dtype_, change_.bytes(), swap.received.bytes(), 1);
   }
   traffic_.received += bytes_;
   ++exchanges_;
-  stage_ = Stage::idle;
+  usual_ = std::max<Seconds>(Clock::now() - swap.since, usual_ / 2);
+  end_exchange(partner);
   return true;
 }
 
 /// The other neighbours can still be invited. False: there was nothing to do.
-bool Pairwise::leave_lost_partner() {
-  if (stage_ == Stage::idle) return false;
+bool Pairwise::leave_if_lost(Neighbour& partner) {
+  Exchange& exchange = *partner.exchange;
   const auto is_lost = [](const Flight& flight) { return flight.has_failed() && flight.status() == Status::peer; };
-  if (!partner_->is_lost() && !is_lost(sending_) && !is_lost(receiving_) && !engine_.failed(partner_->rank))
+  if (!partner.is_lost() && !is_lost(exchange.sending) && !is_lost(exchange.receiving) && !engine_.failed(partner.rank))
     return false;
-  if (stage_ == Stage::swapping) {  // The endpoint may still use the buffers.
-    sending_.abandon();
-    receiving_.abandon();
-    sent_ = MessageBuffer(engine_.memory(), bytes_);
-    received_ = MessageBuffer(engine_.memory(), bytes_);
+  if (exchange.is_swapping && !exchange.is_set_aside) {  // The endpoint may still use the buffers.
+    spare_ = std::make_unique<Exchange>(engine_, bytes_);
+    exchange.is_set_aside = true;
   }
-  stage_ = Stage::idle;
+  end_exchange(partner);
   return true;
 }
 

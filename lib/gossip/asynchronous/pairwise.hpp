@@ -18,6 +18,9 @@ namespace gossamer {
 /// model meanwhile.
 ///
 /// Models travel only between partners. So a slow link carries one exchange at a time, and holds up two ranks' gossip.
+///
+/// An exchange that takes much longer than the last ones is *set aside*: it may end at any time, and the rank goes on
+/// with its other neighbours. Both partners move by the difference of the same two models, so the mean stays.
 class Pairwise final : public Asynchronous, public ProgressHandler {
  public:
   explicit Pairwise(const AsynchronousSetup& setup);
@@ -25,9 +28,12 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   void open() override;
   Task push(Call& call, Bytes model) override;
   Task pull(Call& call, MutableBytes model, int& messages) override;
+  void pause() noexcept override { is_paused_ = true; }
+  void offer(Bytes model) override;
+  void add_unpulled(MutableBytes model) const override;
   void close() override;
 
-  [[nodiscard]] bool is_exchanging() const noexcept override { return stage_ != Stage::idle; }
+  [[nodiscard]] bool is_exchanging() const noexcept override { return open_exchanges_ > 0; }
   [[nodiscard]] const State& state() const noexcept override { return state_; }
   void restore(const State& state) noexcept override;
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return 4 * bytes_; }
@@ -35,7 +41,6 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   bool on_progress() override;
 
  private:
-  enum class Stage : std::uint8_t { idle, inviting, swapping };
   /// These messages have one byte and one tag, so they arrive in their order.
   enum class Word : std::uint8_t { invites, accepts, declines };
   struct WordSlot {
@@ -43,12 +48,26 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
     MessageBuffer buffer;
     Flight flight;
   };
+  /// It lasts from an invitation until the refusal, or until both models have arrived.
+  struct Exchange {
+    Exchange(Engine& engine, std::size_t bytes)
+        : sent(engine.memory(), bytes), received(engine.memory(), bytes), sending(engine), receiving(engine) {}
+    MessageBuffer sent;
+    MessageBuffer received;
+    Flight sending;
+    Flight receiving;
+    Clock::time_point since{};
+    bool is_swapping = false;
+    bool is_set_aside = false;
+    bool is_named = false;  ///< in a warning
+  };
   struct Neighbour {
     Neighbour(Engine& engine, int number) : rank(number), heard(engine), invitation(engine), reply(engine) {}
     int rank;
     WordSlot heard;  ///< always under way, or about to be read
     WordSlot invitation;
     WordSlot reply;
+    std::unique_ptr<Exchange> exchange;
     [[nodiscard]] bool is_lost() const noexcept {
       return heard.flight.has_failed() || invitation.flight.has_failed() || reply.flight.has_failed();
     }
@@ -58,13 +77,18 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   void listen(Neighbour& neighbour);
   void say(int rank, WordSlot& slot, Word word);
   bool hear(Neighbour& neighbour);
+  void invite(std::span<const Edge> around, std::uint32_t random);
+  void set_slow_exchange_aside();
+  void begin_exchange(Neighbour& partner);
+  void end_exchange(Neighbour& partner);
   void begin_swap(Neighbour& partner);
-  bool end_swap();
-  bool leave_lost_partner();
+  bool end_swap(Neighbour& partner);
+  bool leave_if_lost(Neighbour& partner);
   [[nodiscard]] bool arrived_whole(const Flight& flight, int rank, std::size_t bytes);
 
   Engine& engine_;
   const Topology& topology_;
+  Log log_;
   Tag models_;
   Tag words_;
   RandomStream random_;  // for the choice of neighbours
@@ -75,17 +99,15 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   MessageBuffer change_;  // what exchanges have added since; it has no values while exchanges_ is 0
   std::vector<const std::byte*> summands_ = {nullptr, nullptr};  // on_progress() must not allocate
   bool begun_ = false;                                           // own_ has a model
-  // Order of memory: these two publish no data. Only calls read state_ and change_, and the engine's mutex hands the
+  // Order of memory: these three publish no data. Only calls read state_ and change_, and the engine's mutex hands the
   // calls over.
   std::atomic<bool> restored_ = false;  // set by the caller's thread; see forget_before_restore()
-  std::atomic<Stage> stage_ = Stage::idle;
-  Neighbour* partner_ = nullptr;  // the neighbour that is invited or swaps, unless this rank is idle
-  MessageBuffer sent_;
-  MessageBuffer received_;
-  Flight sending_;
-  Flight receiving_;
-  int exchanges_ = 0;  // since the last pull
-  Traffic traffic_;    // since the last call
+  std::atomic<int> open_exchanges_ = 0;
+  std::atomic<bool> is_paused_ = false;
+  std::unique_ptr<Exchange> spare_;  // It is null while an exchange is open that is not set aside.
+  Seconds usual_{0};                 // The last exchanges took at most so long.
+  int exchanges_ = 0;                // since the last pull
+  Traffic traffic_;                  // since the last call
   State state_;
 };
 

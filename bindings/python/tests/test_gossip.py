@@ -390,7 +390,7 @@ class LikeOuter(Case):
                 self.expect_close(torch.stack(self.results(job)), torch.tensor(7.0), allowed=1e-4)
                 self.assertEqual([each.warnings for each in job.ranks], [[]] * 3, way)
 
-    def test_weights_that_are_loaded_before_a_step_are_honoured_or_named(self):
+    def test_weights_that_are_loaded_before_a_step_are_honoured_or_refused(self):
         def work(rank, way):
             model = point()
             with self.together(way, model, torch.optim.SGD(model.parameters(), 1)) as together:
@@ -403,8 +403,7 @@ class LikeOuter(Case):
 
         self.expect_close(self.common(Job(3, work, "Outer")), torch.tensor(1.0))
         for way in self.WAYS[1:]:
-            self.results(job := Job(3, work, way))
-            self.assertEqual([["call flush()" in text for text in each.warnings] for each in job.ranks], [[], [1], []])
+            self.expect_error(Job(3, work, way).results()[1], "rank 1 has loaded weights", "call flush()")
 
     def test_a_rank_that_resets_or_steps_alone_is_named_at_once(self):
         def work(rank, config, resets):

@@ -79,7 +79,7 @@ OPTIMISERS = {
     "masters": Masters,
 }
 CHANGES = ["load", "load on one rank", "NaN", "unfreeze"]
-#: What a restart under outer steps may load by mistake, with the words of the warning.
+#: What a restart under outer steps may load by mistake, with the words of the warning or the refusal.
 MISTAKES = {
     "moments of two ranks": "come from different ranks",
     "local layers of rank 0": "has the 'own' of rank 0",
@@ -151,7 +151,7 @@ class Script:
         return f"codec={self.codec} node=off min_compress=0 timeout=120 {outer}"
 
     def mistakes(self):
-        """Those of which the restarted job must warn."""
+        """Those that the restarted job must name."""
         shares_local = (self.way, self.ending, self.has_local) == ("Outer", "restart from one rank", True)
         if self.mistake == "no weights":  # This mistake is refused.
             return set()
@@ -497,6 +497,8 @@ class Scripts(unittest.TestCase):
             for error in jobs[-1]:
                 self.assertIn("has other weights than when", str(error))
             return None
+        if "local layers of rank 0" in script.mistakes():
+            return self.assertIn(MISTAKES["local layers of rank 0"], str(jobs[-1][-1]))
         self.expect_no_errors(jobs[-1])
         said = " ".join(text for each in job.ranks for text in each.warnings)
         self.assertEqual({mistake for mistake, words in MISTAKES.items() if words in said}, script.mistakes(), said)

@@ -78,18 +78,16 @@ class Case(unittest.TestCase):
 
 
 class LoadedWeights(Case):
-    def test_on_one_rank_hold_up_no_gossip(self):
+    def test_on_one_rank_are_refused_by_gossip(self):
         def work(rank):
             model = square()
-            with Outer(model, "every=2 mixing=average") as outer, warnings.catch_warnings(record=True) as said:
-                warnings.simplefilter("always")
+            with Outer(model, "every=2 mixing=average") as outer:
                 take_steps(model, outer, rank, 2)
                 if rank == 1:
                     model.load_state_dict(square(7).state_dict())
                 take_steps(model, outer, rank, 4)
-                return any("call reset() on all ranks" in str(each.message) for each in said)
 
-        self.assertEqual(self.results(Job(2, work)), [False, True])
+        self.expect_error(Job(2, work).results()[1], "call reset() on all ranks")
 
     def test_stay_as_they_are_whenever_and_wherever_they_are_loaded(self):
         def work(rank):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Mapping
 from typing import Any
 
@@ -76,16 +75,14 @@ class FirstStep:
         saved = self._weights.loaded_about
         if not self._has_weights_of(saved):
             refuse(f"the module of rank {self._comm.rank} {OTHER_WEIGHTS}")
-        self._weights.loaded_about = {}
         is_foreign = "local_checksum" in saved and saved["rank"] != self._comm.rank and saved["steps"] > 0
         if is_foreign and saved["local_checksum"] == self._weights.local_checksum():
-            warnings.warn(
-                f"gossamer: the module of rank {self._comm.rank} has the '{self._weights.trained_alone()[0]}' of rank "
+            refuse(
+                f"the module of rank {self._comm.rank} has the '{self._weights.trained_alone()[0]}' of rank "
                 f"{saved['rank']}, although local= names that parameter. Let each rank save and load its own local "
-                "layers",
-                RuntimeWarning,
-                stacklevel=2,
+                "layers. To go on with these layers, call reset() on all ranks after loading the state"
             )
+        self._weights.loaded_about = {}
 
     def _has_weights_of(self, saved: Mapping[str, Any]) -> bool:
         """The program may have changed the weights since it has loaded them, as by a step."""

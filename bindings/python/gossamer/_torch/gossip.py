@@ -82,9 +82,9 @@ class Gossip(Outer):
 
     @contextlib.contextmanager
     def mean_model(self) -> Iterator[None]:
-        """Within this context the module has the mean of the ranks' parameters and the buffers of rank 0, to be
+        """Within this context the module has the mean of the ranks' parameters, with buffers as after a flush, to be
         evaluated or saved. Afterwards the training goes on from this rank's own values. All ranks enter the context in
-        the same step."""
+        the same step, or under `mixing=pairwise` equally often."""
         buffers = self._weights.buffers()
         with contextlib.ExitStack() as own_values:
             for buffer in map(real, buffers.values()):
@@ -93,12 +93,17 @@ class Gossip(Outer):
                 own_values.callback(vector.write_from, own)
                 vector.write_from(mean)
             try:
+                self._weights.refresh_batch_norms(self.comm)
                 share_tensors(self.comm, buffers, 0)
             except Error as error:
                 if not is_survived(error, self.comm):
                     raise
-                self._weights.finish_flush_among_survivors()
+                self._weights.average_among_survivors(buffers)
             yield
+
+    def _owes_flush(self) -> bool:
+        owes = super()._owes_flush()
+        return self._steps.is_true_on_any_rank(owes) if isinstance(self._steps, PairwiseSteps) else owes
 
     def _local_steps(self) -> LocalSteps:
         is_pairwise = self.comm.config_value("mixing") == "pairwise"

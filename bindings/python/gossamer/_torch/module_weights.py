@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, Callable, Optional
+from typing import Any, Optional
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
@@ -25,7 +26,9 @@ from .._checks.replicas import (
 from .._core.communicator import Comm
 from .._training.rules import Rule
 from .._training.weights import Weights
+from .batch_norms import BatchNorms
 from .limits import Limits
+from .load_hook import LoadHook
 from .optimisers import Optimisers, living, parameters_of, steps_in_place
 from .selection import Selection, Tensors
 from .spare_buffers import SpareBuffers
@@ -34,27 +37,10 @@ from .survivors import Survivors
 from .vectors import Packing, Plan, Vector, plans_for
 
 
-class _LoadHook:
-    """Shows `see` each parameter that `load_state_dict` is about to write into one module, with its new values."""
-
-    def __init__(self, module: torch.nn.Module, see: Callable[[torch.Tensor, torch.Tensor], None]) -> None:
-        self._module = module
-        self._see = see
-
-    def __call__(self, state: Mapping[str, Any], prefix: str, *_: Any) -> None:
-        for name, parameter in self._module.named_parameters(recurse=False):
-            values = state.get(prefix + name)
-            if isinstance(values, torch.Tensor) and values.shape == parameter.shape:
-                self._see(parameter, values)
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        # A copy of the module, or a pickled one, gets a hook that does nothing and needs no Gossamer.
-        return getattr, ("", "format")
-
-
 class ModuleWeights(Weights):
     """local: names of what stays each rank's own. shard: see `Island`. is_fixed: whether the exchanged parameters and
-    their matrices stay the same, as in a Group, whose newcomers could know of no change."""
+    their matrices stay the same, as in a Group, whose newcomers could know of no change. outside: what the
+    optimisers train besides the module."""
 
     def __init__(
         self,
@@ -64,10 +50,13 @@ class ModuleWeights(Weights):
         shard: str = "",
         *,
         is_fixed: bool = False,
+        outside: Sequence[torch.Tensor] = (),
+        in_island: bool = False,
     ) -> None:
         self.module = module
         self.optimisers = optimisers
-        self.selection = Selection(module, local)
+        self.selection = Selection(module, local, outside)
+        self.batch_norms = BatchNorms(module, self.selection, in_island)
         self.shard = shard
         self.shared_checksum: Optional[int] = None  #: right after the ranks last got all weights of one rank
         self.shares = 0  #: how often other weights than the exchanged parameters may have been written
@@ -111,6 +100,7 @@ class ModuleWeights(Weights):
         self.selection.watch_frozen()
         self._copies = {id(parameter): part for vector in vectors for parameter, part in vector.parts()}
         self.watch_loads()
+        self.batch_norms.watch()
         return vectors
 
     def plans(self, parameters: Iterable[torch.Tensor], packing: Packing) -> list[Plan]:
@@ -140,10 +130,12 @@ class ModuleWeights(Weights):
         self._remove_hooks()
         for module in self.module.modules():
             if next(module.parameters(recurse=False), None) is not None:
-                self._hooks.append(module._register_load_state_dict_pre_hook(_LoadHook(module, self._see_load)))
+                hook = LoadHook(functools.partial(module.named_parameters, recurse=False), self._see_load)
+                self._hooks.append(module._register_load_state_dict_pre_hook(hook))
 
     def close(self) -> None:
         self.selection.close()
+        self.batch_norms.close()
         self._remove_hooks()
 
     def _remove_hooks(self) -> None:
@@ -177,7 +169,7 @@ class ModuleWeights(Weights):
 
     def resume(self, about: Mapping[str, Any]) -> None:
         if not self._is_fixed:
-            self.selection.keep_only(about["names"])
+            self.selection.resume(about["names"])
         self.loaded_about = about
         self._frozen_steps = {}
         self._limits.forget()
@@ -221,19 +213,29 @@ class ModuleWeights(Weights):
         share_tensors(comm, {**selection.frozen(), **self.buffers(), **wanted}, root, takes)
         if trained and not self._is_fixed:
             self.shared_checksum = self.checksum()
+        if trained and takes:
+            self.batch_norms.settle()
         self._limits.forget()
         self.shares += 1
 
     def finish_flush(self, comm: Comm) -> None:
+        self.refresh_batch_norms(comm)  # This comes first, since only its calls outlive a rank.
         self._limits.restore(comm, self.parameters)
         average_tensors(comm, self.selection.frozen())
         integers = {name: each for name, each in self.selection.frozen().items() if not real(each).is_floating_point()}
         share_tensors(comm, {**self.buffers(), **integers}, 0)
+        self.batch_norms.settle()
         self.shares += 1
+
+    def refresh_batch_norms(self, comm: Comm) -> None:
+        """Collective. A single rank's statistics fit its weights."""
+        if comm.size > 1 and self.survivors is not None:
+            self.batch_norms.refresh(self.survivors.mean_of)
 
     def finish_flush_among_survivors(self) -> None:
         """Rank 0 may be dead, so the buffers get their mean."""
         self.average_among_survivors(self.buffers())
+        self.batch_norms.settle()
         self.shares += 1
 
     def average_among_survivors(self, tensors: Mapping[str, torch.Tensor]) -> None:

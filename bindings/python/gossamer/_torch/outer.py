@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator, Sequence
+from types import TracebackType
 from typing import Any, Optional
 
 import torch
@@ -13,7 +14,8 @@ from .._core.closing import Stateful
 from .._core.communicator import Comm, Stats
 from .._core.config import final_word, with_defaults
 from .._core.devices import on_device
-from .._core.news import tell_of_own_checkpoint, warn_for_job
+from .._core.errors import refuse
+from .._core.news import tell_of_own_checkpoint
 from .._core.report import Report
 from .._core.states import StateDict
 from .._training.local_steps import LocalSteps
@@ -82,9 +84,9 @@ class Outer(Stateful):
         config: Settings as text (docs/configuration.md). Keys that it does not name get the defaults of outer
             steps: `every=30`, `outer=adaptive` and `int4`.
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
-        optimizer: The module's optimiser, or a list of its optimisers. Their master weights get the results of the
-            exchanges, and their moments are cleared after a NaN. Without the argument `Outer` searches the process for
-            the optimisers when it needs them.
+        optimizer: The module's optimiser, or a list of its optimisers. What they train outside the module is
+            exchanged, too. Their master weights get the results of the exchanges, and their moments are cleared after
+            a NaN. Without the argument `Outer` searches the process for the optimisers when it needs them.
         local: The names of parameters, buffers and layers that stay each rank's own. The names in the module's
             `_ddp_params_and_buffers_to_ignore` count, too.
         keep: Further objects that a flush makes alike, such as a moving average of the weights. Each needs
@@ -111,20 +113,15 @@ class Outer(Stateful):
         if island.is_parallel and keep:
             Rule.ISLAND_WITH_KEEP.refuse()
         optimisers = Optimisers(None if hides_its_groups(optimizer) else optimizer)
-        self._weights = ModuleWeights(island.module, optimisers, local, island.shard)
         self._masters = MasterWeights(island.module, optimisers)
+        outside = self._masters.foreign_parameters()
+        if island.is_parallel and outside:
+            refuse("the optimiser trains parameters that the island would not average: make them part of the module")
+        self._weights = ModuleWeights(island.module, optimisers, local, island.shard, outside=outside, in_island=island.is_parallel)
         quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
         with self._on_device():
             self._solitude = SolitudeWatch(island.peers(group), config)
             self.comm = Comm(with_defaults(config, purpose="outer") + quiet, self._solitude.group)
-        if self._masters.foreign_parameters():
-            warn_for_job(
-                self.comm,
-                "gossamer: the optimiser trains parameters that the module has not, so each rank trains them alone. If "
-                "all ranks are to share these parameters, make them parameters of the module",
-                RuntimeWarning,
-                stacklevel=2,
-            )
         self._kept = TrainingState(self.comm, self._weights, (), keep) if keep else None
         self._steps = self._local_steps() if island.exchanges else _ReplicasSteps(self.comm, self._weights)
         with self._exchanging():
@@ -134,6 +131,14 @@ class Outer(Stateful):
                 self._weights.were_loaded()  # A kept object may have loaded the module.
         self._first_step = FirstStep(self.comm, self._weights)
         self._first_step.expect()
+        self._has_stepped = False  # since the last flush
+
+    def __exit__(
+        self, kind: Optional[type[BaseException]], error: Optional[BaseException], trace: Optional[TracebackType]
+    ) -> None:
+        if error is None and self.comm._handle and self._owes_flush():
+            self.flush()
+        super().__exit__(kind, error, trace)
 
     @property
     def steps(self) -> int:
@@ -150,14 +155,18 @@ class Outer(Stateful):
         """
         self._first_step.end()
         self._masters.check()
+        self._has_stepped = True
+        self._weights.batch_norms.end_step()
         with self._exchanging() if self._steps.is_due() else contextlib.nullcontext():
             self._steps.step()
 
     def flush(self) -> None:
-        """Gives all ranks the same model: the mean of their parameters, as far as the codec carries it, and the buffers
-        of rank 0. Frozen parameters and kept objects that differ get their mean. All ranks call it in the same step,
-        before the model is evaluated or saved, and after the last step."""
+        """Gives all ranks the same model: the mean of their parameters, as far as the codec carries it, statistics of
+        batch norms that fit these parameters, and the other buffers of rank 0. Frozen parameters and kept objects that
+        differ get their mean. All ranks call it in the same step, before the model is evaluated or saved, and after the
+        last step. The end of a `with` block flushes if a step has come since, unless an exception ends the block."""
         self._first_step.end()
+        self._has_stepped = False
         with self._exchanging():
             self._steps.flush()
             if self._kept is not None:
@@ -204,6 +213,9 @@ class Outer(Stateful):
         self._first_step.close()
         self._weights.close()
         self.comm.close()
+
+    def _owes_flush(self) -> bool:
+        return self._has_stepped
 
     def _local_steps(self) -> LocalSteps:
         return outer_steps_for(self.comm, self._weights)

@@ -113,6 +113,7 @@ class OuterMember(Member):
         """Counts here, not in the library: a newcomer has the progress before it has the states of the tensors."""
         progress = self._progress
         self._exchanges.notice_loads()
+        self._weights.batch_norms.end_step()
         self._masters.check()
         self._phase = Phase.IN_STEP
         if self._exchanges.has_period and not flushes and self._step.rank >= 0:

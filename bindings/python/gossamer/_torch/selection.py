@@ -37,10 +37,12 @@ def shared_among(module: torch.nn.Module, local: Sequence[str], named: Iterable[
 class Selection:
     """A parameter is exchanged while it is trained. `requires_grad` alone does not tell: a GAN freezes its critic in
     every step. So a parameter stays in the selection until it has rested, and a frozen parameter enters the selection
-    when it gets a gradient."""
+    when it gets a gradient. outside: parameters that count as the module's."""
 
-    def __init__(self, module: torch.nn.Module, local: Sequence[str]) -> None:
+    def __init__(self, module: torch.nn.Module, local: Sequence[str], outside: Sequence[torch.Tensor]) -> None:
         self._module = module
+        self._outside = {f"parameter {number} outside the module": each for number, each in enumerate(outside)}
+        self._unsaved: set[str] = set()  # A loaded state has no place for these parameters, so only a flush merges them.
         self._local = local
         self._staying: Tensors = {}  # They are selected even while they are frozen.
         self._watched: dict[int, tuple[torch.Tensor, Any]] = {}  # frozen parameters with their hooks, by their ids
@@ -54,7 +56,10 @@ class Selection:
             refuse("the module has no parameters that require gradients, and that are not local")
         self._staying = dict(self.parameters)
         self._forms = {name: (each.dtype, each.shape) for name, each in self.parameters.items()}
-        self._all = {id(each): (each, each.shape) for each in self._module.parameters()}  # the frozen ones, too
+        self._all = {id(each): (each, each.shape) for each in self.present().values()}  # the frozen ones, too
+
+    def present(self) -> Tensors:
+        return {**dict(self._module.named_parameters()), **self._outside}
 
     def shared(self, named: Iterable[tuple[str, torch.Tensor]]) -> Tensors:
         return shared_among(self._module, self._local, named)
@@ -70,15 +75,15 @@ class Selection:
         return {name: each for name, each in self._module.named_parameters() if each.requires_grad}
 
     def wanted(self) -> Tensors:
-        return self._wanted_among(dict(self._module.named_parameters()))
+        return self._wanted_among(self.present())
 
     def _wanted_among(self, present: Tensors) -> Tensors:
-        trained = self.shared((name, each) for name, each in present.items() if each.requires_grad)
+        trained = self.shared(each for each in present.items() if each[1].requires_grad and each[0] not in self._unsaved)
         return {name: each for name, each in present.items() if name in trained or self._staying.get(name) is each}
 
     def frozen(self) -> Tensors:
         """The parameters that the ranks have alike without exchanges."""
-        present = dict(self._module.named_parameters())
+        present = self.present()
         wanted = self._wanted_among(present)
         return self.shared((name, each) for name, each in present.items() if name not in wanted and has_values(each))
 
@@ -89,7 +94,7 @@ class Selection:
 
     def change(self) -> Optional[str]:
         """The first change since the parameters were registered, in words."""
-        present = dict(self._module.named_parameters())
+        present = self.present()
         now = self._wanted_among(present)
         for name in {**self.parameters, **now}:
             if name in self.parameters and present.get(name, self.parameters[name]) is not self.parameters[name]:
@@ -102,13 +107,18 @@ class Selection:
 
     def keep_only(self, names: Iterable[str]) -> None:
         """Of the frozen parameters, selects just these."""
-        present = dict(self._module.named_parameters())
+        present = self.present()
         self._staying = self.shared((name, present[name]) for name in names if name in present)
+
+    def resume(self, names: Sequence[str]) -> None:
+        """names: of the parameters that a state has."""
+        self._unsaved = self._outside.keys() - set(names)
+        self.keep_only(names)
 
     def look_for_gradients(self) -> set[str]:
         """Selects the frozen parameters that have had a gradient since the last call, and returns their names."""
         seen, self._with_gradients = self._with_gradients, set()
-        trained = {name: each for name, each in self._module.named_parameters() if id(each) in seen} if seen else {}
+        trained = {name: each for name, each in self.present().items() if id(each) in seen} if seen else {}
         self._staying = self.shared({**self._staying, **trained}.items())
         self.watch_frozen()
         return set(trained)
@@ -117,7 +127,7 @@ class Selection:
         """A parameter takes a hook only while it requires gradients, but keeps the hook while it is frozen."""
         for parameter in self.frozen().values():
             can_learn = (parameter.is_floating_point() or parameter.is_complex()) and not parameter.is_inference()
-            if can_learn and id(parameter) not in self._watched:
+            if can_learn and not parameter.requires_grad and id(parameter) not in self._watched:
                 hook = unserializable_hook(functools.partial(self._see_gradient, id(parameter)))
                 self._watched[id(parameter)] = parameter, parameter.requires_grad_(True).register_hook(hook)
                 parameter.requires_grad_(False)

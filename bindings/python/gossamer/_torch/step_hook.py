@@ -26,13 +26,13 @@ class StepHook:
         del _hooks[self]
 
 
-def _is_being_compiled() -> bool:
-    """`torch.compile` of an optimiser's step would trace the hooks, too."""
+def is_being_compiled() -> bool:
+    """`torch.compile` traces hooks, too."""
     return hasattr(torch, "compiler") and hasattr(torch.compiler, "is_compiling") and torch.compiler.is_compiling()
 
 
 def _before_step(optimiser: torch.optim.Optimizer, *_: Any) -> None:
-    if not _is_being_compiled():
+    if not is_being_compiled():
         for function in _hooks.copy().values():
             function(optimiser)
 

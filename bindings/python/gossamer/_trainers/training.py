@@ -199,6 +199,8 @@ class Training:
 
     def load(self, state: StateDict) -> None:
         self.outer.load_state_dict({key: each for key, each in state.items() if key != _NEEDS_FLUSH})
+        weights = self.outer._weights  # The checkpoint has all ranks' local layers, and new ranks take some of those.
+        weights.loaded_about = {key: each for key, each in weights.loaded_about.items() if key != "local_checksum"}
         self._trained = None
         self._has_loaded_unflushed = _NEEDS_FLUSH in state
         if self._has_loaded_unflushed:

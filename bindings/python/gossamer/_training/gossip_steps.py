@@ -9,7 +9,7 @@ from typing import Callable, Optional
 
 from .._checks.replicas import gather_json
 from .._core.communicator import Comm, Tensor
-from .._core.errors import Error, Status
+from .._core.errors import Error, Status, refuse
 from .local_steps import LocalSteps, Origin
 from .neighbours import is_one_ranks_state, is_survived, read_step
 from .notes import Note, Tally
@@ -18,13 +18,14 @@ from .weights import Vector, Weights
 
 class GossipSteps(LocalSteps):
     """A step waits only for the neighbours, and may outlive other ranks. So the ranks hear each other's notes only in a
-    flush, or when all of them begin anew in the same step. Until then a rank heals itself, and warns of what it cannot
+    flush, or when all of them begin anew in the same step. Until then a rank heals itself, and refuses what it cannot
     honour."""
 
     _SAME_CALLS = (
         "All ranks must take equally many steps, and load checkpoints of one step. They must call flush() and reset(), "
         "and change layers, in the same step"
     )
+    _AFTER_LOADS = "call flush() on all ranks. If all ranks load, you may call reset() on all ranks instead"
     _BEGINS_ANEW_AFTER_LOADS = False
 
     def __init__(self, comm: Comm, weights: Weights) -> None:
@@ -52,19 +53,12 @@ class GossipSteps(LocalSteps):
         was_reset = self._origin is Origin.LOADED
         super().notice_loads()
         if not was_reset:
-            self._blend_loaded_weights()
+            self._expect_no_load()
 
-    def _blend_loaded_weights(self) -> None:
-        """Takes loaded weights for trained weights, since no note can tell the other ranks."""
+    def _expect_no_load(self) -> None:
+        """In a step no note can tell the other ranks, and a round would blend the weights with older weights."""
         if self._origin is Origin.LOADED:
-            self._origin = Origin.TRAINED
-            warnings.warn(f"gossamer: rank {self._comm.rank} {self._about_loads()}", RuntimeWarning, stacklevel=2)
-
-    def _about_loads(self) -> str:
-        return (
-            "has loaded weights, which gossip may blend with older weights. After loading, call flush() on all ranks. "
-            "If all ranks load, you may call reset() on all ranks instead"
-        )
+            refuse(f"rank {self._comm.rank} has loaded weights, so a step cannot come next: {self._AFTER_LOADS}")
 
     def _make_due_exchange(self) -> None:
         if self.exchange(flushes=False).begins_anew:
@@ -102,7 +96,10 @@ class GossipSteps(LocalSteps):
         except Error as error:
             if has_changed or not is_survived(error, self._comm):
                 raise
-            self._blend_loaded_weights()
+            if self._origin is Origin.LOADED:
+                self._origin = Origin.TRAINED
+                text = f"gossamer: since a rank is dead, the weights that rank {self._comm.rank} has loaded are averaged"
+                warnings.warn(f"{text} with the other ranks' weights. Load on all ranks", RuntimeWarning, stacklevel=2)
             return False
         if checksum is not None and set(checksums) == {checksum} and not heard.nonfinite:
             self._same_steps.warn()

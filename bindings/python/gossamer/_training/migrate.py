@@ -132,7 +132,7 @@ def repacked(state: StateDict, about: dict[str, Any], steps: LocalSteps) -> Stat
     if not hasattr(steps._weights, "selection"):
         return state
     weights = cast("ModuleWeights", steps._weights)
-    present, names = dict(weights.module.named_parameters()), about["names"]
+    present, names = weights.selection.present(), about["names"]
     saved = {name: memory(each) for name, each in state.items() if name != steps.about_key and is_state(each)}
     if not weights.parameters.keys() <= set(names) <= present.keys():
         return state  # to be refused

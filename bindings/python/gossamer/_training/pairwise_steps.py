@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import array
+
 from .._core.communicator import Comm
 from .._core.errors import refuse
 from .._core.states import StateDict
@@ -13,8 +15,12 @@ class PairwiseSteps(GossipSteps):
     """A step adds the exchanges that have ended, and offers the new model. The library makes the exchanges meanwhile.
     Each rank counts its own steps."""
 
+    _AFTER_LOADS = "call flush() on all ranks"
+
     def __init__(self, comm: Comm, weights: Weights) -> None:
         self._made = 0  # steps since the ranks have begun anew
+        self._flag = array.array("d", [0])
+        self._flags = comm.tensor("flags of the ranks", self._flag, codec="identity")
         super().__init__(comm, weights)
 
     def start(self, root: int = 0) -> None:
@@ -29,8 +35,14 @@ class PairwiseSteps(GossipSteps):
         return self._made
 
     def step(self) -> None:
-        self._blend_loaded_weights()  # of `reset`
+        self._expect_no_load()  # by `reset`
         super().step()
+
+    def is_true_on_any_rank(self, flag: bool) -> bool:
+        """Collective. A rank that waits in a mean takes part in no exchange."""
+        self._flag[0] = flag
+        self._flags.mix_mean(self._flag)
+        return self._flag[0] > 0
 
     def drop_state(self) -> None:
         super().drop_state()
@@ -39,9 +51,6 @@ class PairwiseSteps(GossipSteps):
     def load_state_dict(self, state: StateDict, *, with_residuals: bool = True) -> None:
         self._end_exchanges()  # They would bring former weights into the loaded weights.
         super().load_state_dict(state, with_residuals=with_residuals)
-
-    def _about_loads(self) -> str:
-        return "has loaded weights, which gossip may blend with older weights. After loading, call flush() on all ranks"
 
     def _expect_neighbours_to_begin_anew(self) -> None:
         refuse("layers were frozen, unfrozen, replaced or cast: under mixing=pairwise call flush() on all ranks next")

@@ -28,7 +28,8 @@ def failure_of(job):
     ends = [each.end for each in run.results]
     if ends == ["finished"] * (job.ranks - 1) + ["left"]:
         return None
-    lines = (f"  rank {rank}, after {each.steps} steps: {each.error or each.end}" for rank, each in enumerate(run.results))
+    ranks = enumerate(run.results)
+    lines = (f"  rank {rank}, after {each.steps} steps: {each.error or each.end}" for rank, each in ranks)
     return "\n".join([str(job), *lines])
 
 

@@ -125,11 +125,9 @@ with gossamer.torch.State(small, '"nonfinite=pass"') as state:
 with gossamer.torch.Group(small, torch.optim.SGD(small.parameters(), 0.1), '"every=5"') as members:
     found["outer steps by a key in quotes"] = "mixing=mean" in members.comm.describe()
 
-optimizer = torch.optim.SGD([*small.parameters(), torch.ones(1, requires_grad=True)], 0.1)
-with warnings.catch_warnings(record=True) as caught:
-    warnings.simplefilter("always")
-    gossamer.torch.Outer(small, optimizer=optimizer).close()
-found["a parameter outside the module"] = sum("the module has not" in str(each.message) for each in caught) == 1
+coefficient = torch.full((1,), rank + 1.0, requires_grad=True)
+gossamer.torch.Outer(small, optimizer=torch.optim.SGD([*small.parameters(), coefficient], 0.1)).close()
+found["a parameter outside the module"] = coefficient.item() == 1
 
 state = gossamer.torch.State(layers)
 model = DistributedDataParallel(layers)

@@ -19,10 +19,10 @@ from .load_hook import LoadHook
 from .selection import Selection
 
 Mean = Callable[[torch.Tensor], torch.Tensor]  # over the ranks
-Sums = torch.Tensor  # A column for each channel: the count, the sum and the sum of the squares, in float64.
 
 
-def _sums_of(count: int, mean: torch.Tensor, variance: torch.Tensor) -> Optional[Sums]:
+def _sums_of(count: int, mean: torch.Tensor, variance: torch.Tensor) -> Optional[torch.Tensor]:
+    """A column for each channel: the count, the sum and the sum of the squares. None if these are not finite."""
     mean, variance = (real(each).to("cpu", torch.float64) for each in (mean, variance))
     sums = count * torch.stack([torch.ones_like(mean), mean, variance + mean.square()])
     return sums if sums.isfinite().all() else None
@@ -77,7 +77,7 @@ class BatchNorms:
         is_trained = {each: not _are_equal(each.running_mean, self._settled[each]) for each in norms}
         replayed = self._replayed([each for each in norms if is_trained[each]])
         flags = torch.tensor([[is_trained[each], is_trained[each] and each not in replayed] for each in norms])
-        own: dict[Any, Sums] = {}
+        own: dict[Any, torch.Tensor] = {}
         for norm, (is_stale, lacks_replay) in zip(norms, mean_of(flags).gt(0).tolist()):
             if is_stale:
                 sums = _sums_of(1, norm.running_mean, norm.running_var) if lacks_replay else replayed.get(norm)
@@ -96,9 +96,9 @@ class BatchNorms:
         norms = (each for each in self._module.modules() if isinstance(each, _BatchNorm))
         return [each for each in norms if id(each.running_mean) in shared and has_values(each.running_mean)]
 
-    def _replayed(self, norms: list[Any]) -> dict[Any, Sums]:
+    def _replayed(self, norms: list[Any]) -> dict[Any, torch.Tensor]:
         """What these layers get in the last calls under the present weights. A batch with NaN does not count."""
-        found: dict[Any, Sums] = {}
+        found: dict[Any, torch.Tensor] = {}
 
         def add(norm: Any, arguments: tuple[torch.Tensor, ...]) -> None:
             values = arguments[0].to(torch.promote_types(arguments[0].dtype, torch.float32))

@@ -71,8 +71,8 @@ class LastCalls:
         self._step += 1
 
     def replay(self) -> None:
-        """Makes the last steps' calls again. They change no tensor of the model, no mode and no random numbers. Raises if a call
-        could not be copied, or fails."""
+        """Makes the last steps' calls again. They change no tensor of the model, no mode and no random numbers.
+        Raises if a call could not be copied, or fails."""
         with torch.no_grad(), _same_random_numbers(self._model), _same_tensors_and_modes(self._model):
             for module, calls in list(self._calls.values()):
                 for call in (each for each in calls if each.step >= self._step - _KEPT):

@@ -117,7 +117,9 @@ class Outer(Stateful):
         outside = self._masters.foreign_parameters()
         if island.is_parallel and outside:
             refuse("the optimiser trains parameters that the island would not average: make them part of the module")
-        self._weights = ModuleWeights(island.module, optimisers, local, island.shard, outside=outside, in_island=island.is_parallel)
+        self._weights = ModuleWeights(
+            island.module, optimisers, local, island.shard, outside=outside, in_island=island.is_parallel
+        )
         quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
         with self._on_device():
             self._solitude = SolitudeWatch(island.peers(group), config)

@@ -42,7 +42,7 @@ class Selection:
     def __init__(self, module: torch.nn.Module, local: Sequence[str], outside: Sequence[torch.Tensor]) -> None:
         self._module = module
         self._outside = {f"parameter {number} outside the module": each for number, each in enumerate(outside)}
-        self._unsaved: set[str] = set()  # A loaded state has no place for these parameters, so only a flush merges them.
+        self._unsaved: set[str] = set()  # A loaded state has no place for these, so only a flush merges them.
         self._local = local
         self._staying: Tensors = {}  # They are selected even while they are frozen.
         self._watched: dict[int, tuple[torch.Tensor, Any]] = {}  # frozen parameters with their hooks, by their ids
@@ -78,7 +78,8 @@ class Selection:
         return self._wanted_among(self.present())
 
     def _wanted_among(self, present: Tensors) -> Tensors:
-        trained = self.shared(each for each in present.items() if each[1].requires_grad and each[0] not in self._unsaved)
+        saved = ((name, each) for name, each in present.items() if name not in self._unsaved)
+        trained = self.shared((name, each) for name, each in saved if each.requires_grad)
         return {name: each for name, each in present.items() if name in trained or self._staying.get(name) is each}
 
     def frozen(self) -> Tensors:

@@ -98,7 +98,7 @@ class GossipSteps(LocalSteps):
                 raise
             if self._origin is Origin.LOADED:
                 self._origin = Origin.TRAINED
-                text = f"gossamer: since a rank is dead, the weights that rank {self._comm.rank} has loaded are averaged"
+                text = f"gossamer: a rank is dead, so the weights that rank {self._comm.rank} has loaded are averaged"
                 warnings.warn(f"{text} with the other ranks' weights. Load on all ranks", RuntimeWarning, stacklevel=2)
             return False
         if checksum is not None and set(checksums) == {checksum} and not heard.nonfinite:

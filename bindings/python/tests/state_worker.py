@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import warnings
 from datetime import timedelta
 from typing import Any
 from unittest import mock

@@ -236,6 +236,7 @@ class MeanModel(GraphCase):
                 train(model, optimizer, gossip, rank, range(2))
                 states = gossip.comm.allgather(pickle.dumps(gossip.state_dict()))
                 gossip.load_state_dict(pickle.loads(states[min(rank, 1)]))
+                gossip.close()  # A flush would need the refused rank.
 
         *fitting, other = Job(3, work).results()
         self.assertEqual(fitting, [None, None])

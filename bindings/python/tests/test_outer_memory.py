@@ -74,6 +74,7 @@ class States(Case):
                     for number in steps_of(together, stop):
                         model.weight.data += noise(2 * number + rank)
                     state = together.state_dict()
+                    together.close()  # A flush would move the weights on from that state.
             return model.weight.detach()
 
         for way in "Outer", "Group":
@@ -91,7 +92,7 @@ class InPlace(Case):
                 model.weight.data += own
                 with self.assertRaises(gossamer.Error) as caught:
                     outer.step()
-            return caught.exception.status, torch.equal(model.weight, own)
+                return caught.exception.status, torch.equal(model.weight, own)
 
         self.assertEqual(self.results(Job(3, work)), [(gossamer.Status.NUMERIC, True)] * 3)
 

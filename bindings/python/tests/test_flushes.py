@@ -12,6 +12,7 @@ import uuid
 import torch
 from torch import nn
 
+import gossamer
 from gossamer.torch import Gossip, Group, Outer
 from tests.forks import CONTEXT, Job
 from tests.ranks import HANG_SECONDS
@@ -246,6 +247,31 @@ class EndOfWith(Case):
                 self.assertEqual(self.results(Job(2, work, way, ending)), [(1, [0.5] * 4)] * 2, (way, ending))
         for ending in "close", "exception":
             self.assertEqual(self.results(Job(2, work, "Outer", ending)), [(0, [0.0] * 4), (0, [1.0] * 4)], ending)
+
+
+class LoadsAfterDeath(Case):
+    def test_are_refused_until_all_survivors_have_loaded(self):
+        def work(rank, mixing):
+            model = point()
+            config = f"mixing={mixing} topology=complete on_failure=continue {TCP}"
+            with Gossip(model, torch.optim.SGD(model.parameters(), 1), config) as gossip:
+                with contextlib.suppress(gossamer.PeerError):
+                    gossip.comm.barrier()
+                if rank == 2:
+                    os.kill(os.getpid(), signal.SIGKILL)
+                with self.assertRaises(gossamer.PeerError):
+                    gossip.comm.barrier()
+                if rank == 0:
+                    model.load_state_dict({"0": torch.ones(4)})
+                with self.assertRaisesRegex(gossamer.ArgumentError, "load them on all ranks"):
+                    gossip.flush()
+                model.load_state_dict({"0": torch.ones(4)})
+                gossip.flush()
+            return flat(model).tolist()
+
+        for mixing in "average", "pairwise":
+            ranks = Job(3, work, mixing).ranks
+            self.assertEqual([each.result() for each in ranks[:2]], [[1.0] * 4] * 2, mixing)
 
 
 class Pairwise(Case):

@@ -102,8 +102,9 @@ class Gossip(Outer):
             yield
 
     def _owes_flush(self) -> bool:
+        """Under pairwise some ranks may have made no step. While they wait here, they take part in no exchange."""
         owes = super()._owes_flush()
-        return self._steps.is_true_on_any_rank(owes) if isinstance(self._steps, PairwiseSteps) else owes
+        return self._steps.share_of_ranks(owes) > 0 if isinstance(self._steps, PairwiseSteps) else owes
 
     def _local_steps(self) -> LocalSteps:
         is_pairwise = self.comm.config_value("mixing") == "pairwise"

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import array
 import math
-import warnings
 from collections.abc import Mapping
 from typing import Callable, Optional
 
@@ -30,7 +30,17 @@ class GossipSteps(LocalSteps):
 
     def __init__(self, comm: Comm, weights: Weights) -> None:
         self._first_checksum: Optional[int] = None  # after this rank's first own step, until the ranks compare it
+        self._survives = comm.config_value("on_failure") == "continue"
+        self._flag = array.array("d", [0])
+        if self._survives or comm.config_value("mixing") == "pairwise":
+            self._flags = comm.tensor("flags of the ranks", self._flag, codec="identity")
         super().__init__(comm, weights)
+
+    def share_of_ranks(self, flag: bool) -> float:
+        """Collective, under on_failure=continue or pairwise. The share of the living ranks that pass True."""
+        self._flag[0] = flag
+        self._flags.mix_mean(self._flag)
+        return self._flag[0]
 
     def flush(self) -> None:
         super().notice_loads()
@@ -38,6 +48,8 @@ class GossipSteps(LocalSteps):
         if self._meet_all_ranks():
             self.begin_anew()
             failure = self._flush_with_neighbours()
+        if self._survives:
+            self._expect_all_or_none_loaded()
         self._take_mean()
         try:
             self._weights.finish_flush(self._comm)
@@ -96,14 +108,16 @@ class GossipSteps(LocalSteps):
         except Error as error:
             if has_changed or not is_survived(error, self._comm):
                 raise
-            if self._origin is Origin.LOADED:
-                self._origin = Origin.TRAINED
-                text = f"gossamer: a rank is dead, so the weights that rank {self._comm.rank} has loaded are averaged"
-                warnings.warn(f"{text} with the other ranks' weights. Load on all ranks", RuntimeWarning, stacklevel=2)
             return False
         if checksum is not None and set(checksums) == {checksum} and not heard.nonfinite:
             self._same_steps.warn()
         return heard.begins_anew
+
+    def _expect_all_or_none_loaded(self) -> None:
+        """Collective. After a death no rank can hand its weights round, and the mean would dilute them."""
+        if 0 < self.share_of_ranks(self._origin is Origin.LOADED) < 1:
+            refuse("only some ranks have loaded weights, and a rank is dead: load them on all ranks, and flush again")
+        self._origin = Origin.TRAINED
 
     def _take_mean(self) -> None:
         for vector in self._vectors:

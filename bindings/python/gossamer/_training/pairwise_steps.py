@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import array
-
 from .._core.communicator import Comm
 from .._core.errors import refuse
 from .._core.states import StateDict
@@ -19,8 +17,6 @@ class PairwiseSteps(GossipSteps):
 
     def __init__(self, comm: Comm, weights: Weights) -> None:
         self._made = 0  # steps since the ranks have begun anew
-        self._flag = array.array("d", [0])
-        self._flags = comm.tensor("flags of the ranks", self._flag, codec="identity")
         super().__init__(comm, weights)
 
     def start(self, root: int = 0) -> None:
@@ -38,12 +34,6 @@ class PairwiseSteps(GossipSteps):
         self._expect_no_load()  # by `reset`
         super().step()
 
-    def is_true_on_any_rank(self, flag: bool) -> bool:
-        """Collective. A rank that waits in a mean takes part in no exchange."""
-        self._flag[0] = flag
-        self._flags.mix_mean(self._flag)
-        return self._flag[0] > 0
-
     def drop_state(self) -> None:
         super().drop_state()
         self._made = 0
@@ -57,7 +47,7 @@ class PairwiseSteps(GossipSteps):
 
     def _take_mean(self) -> None:
         """The exchange of a flush has taken it. But after a death a rank may have kept loaded weights."""
-        if self._comm.config_value("on_failure") == "continue":
+        if self._survives:
             super()._take_mean()
             self._pull()
 

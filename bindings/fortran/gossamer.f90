@@ -122,6 +122,7 @@ module gossamer
   public :: goss_tensor_create_sharded, goss_reduce_scatter, goss_ireduce_scatter, goss_allgather, goss_iallgather
   public :: goss_broadcast, goss_mix, goss_mix_flush, goss_push, goss_pull, goss_last_error, goss_version
   public :: goss_mix_due, goss_mix_dropped, goss_mix_steps, goss_mix_mean, goss_mix_in_place, goss_ibroadcast
+  public :: goss_mix_moments
   public :: goss_pool_create, goss_pool_destroy, goss_pool_add, goss_pool_deal, goss_pool_ideal, goss_pool_count
   public :: goss_pool_draw, goss_pool_save, goss_pool_load
   public :: goss_pool_finish, goss_pool_query, goss_pool_publish, goss_pool_fetch
@@ -448,6 +449,11 @@ module gossamer
       type(goss_tensor), value :: tensor
       type(c_ptr), value :: model, mean
     end function
+    integer(c_int) function c_mix_moments(tensor, moments) bind(c, name="goss_mix_moments")
+      import
+      type(goss_tensor), value :: tensor
+      type(c_ptr), value :: moments
+    end function
     integer(c_int) function c_push(tensor, data) bind(c, name="goss_push")
       import
       type(goss_tensor), value :: tensor
@@ -561,6 +567,15 @@ contains
     if (status /= GOSS_OK) return
     values = values_of(data, holes)
     status = c_mix_mean(tensor, values, values)
+    call move(holes, back=.true.)
+  end function
+
+  recursive integer(c_int) function goss_mix_moments(tensor, moments) result(status)
+    type(goss_tensor), intent(in) :: tensor
+    type(*), intent(inout), target :: moments(..)
+    type(section) :: holes
+    status = expect(tensor, merge(GOSS_FLOAT64, GOSS_FLOAT32, c_tensor_dtype(tensor) == GOSS_FLOAT64), moments)
+    if (status == GOSS_OK) status = c_mix_moments(tensor, values_of(moments, holes))
     call move(holes, back=.true.)
   end function
 

@@ -78,6 +78,8 @@ contains
   subroutine mix()
     call goss_or_stop(goss_mix(layers(1), weights1))
     call goss_or_stop(goss_mix(layers(2), weights2))
+    call goss_or_stop(goss_mix_moments(layers(1), moments1(:, :, 2)))
+    call goss_or_stop(goss_mix_moments(layers(2), moments2(:, 2)))
   end subroutine
 
   ! Heats the rod here and there, on each rank elsewhere.

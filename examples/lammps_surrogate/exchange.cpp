@@ -77,6 +77,13 @@ void GradientExchange::mix(int layer, Arrays parameters) {
   check(goss_imix(on.bias.get(), parameters.bias, &on.pending[1]), "mixing of biases");
 }
 
+void GradientExchange::mix_moments(int layer, Arrays moments) {
+  const WaitClock clock(wait_seconds_);
+  const LayerTensors& on = layers_[static_cast<std::size_t>(layer)];
+  check(goss_mix_moments(on.weight.get(), moments.weight), "sharing of the weights' moments");
+  check(goss_mix_moments(on.bias.get(), moments.bias), "sharing of the biases' moments");
+}
+
 void GradientExchange::flush_next_mix() {
   for (goss_tensor* tensor : tensors()) check(goss_mix_flush(tensor), "flush");
 }

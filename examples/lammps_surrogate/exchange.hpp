@@ -55,7 +55,7 @@ struct MethodAndCodec {
   std::string codec;
 };
 
-/// A layer's parameters, or their gradient, in the memory of the processor or of a GPU: Gossamer takes both.
+/// A layer's parameters, gradient or moments, in the memory of the processor or of a GPU: Gossamer takes both.
 struct Arrays {
   float* weight;
   float* bias;
@@ -75,6 +75,8 @@ class GradientExchange {
   void start(int layer, Arrays gradient, Eigen::Index atoms);
   /// Starts mixing a layer in place. The caller must not touch `parameters` until finish(layer).
   void mix(int layer, Arrays parameters);
+  /// Lets the ranks share Adam's second moments of a layer, after its mix has finished.
+  void mix_moments(int layer, Arrays moments);
   /// The next mix of all layers gives all ranks the same model.
   void flush_next_mix();
   void finish(int layer);

@@ -30,9 +30,10 @@ class Network {
   void begin_step(double learning_rate) { adam_.begin_step(learning_rate); }
   virtual void update(int layer);
 
-  /// Where a layer's parameters and their gradient are. Nothing works on them any more.
+  /// Where a layer's parameters, their gradient and Adam's second moments are. Nothing works on them any more.
   virtual Arrays parameters(int layer) { return arrays_of(model_.layers()[static_cast<std::size_t>(layer)]); }
   virtual Arrays gradient(int layer) { return arrays_of(gradients_[static_cast<std::size_t>(layer)]); }
+  virtual Arrays second_moments(int layer) { return arrays_of(adam_.state().second[static_cast<std::size_t>(layer)]); }
 
   /// For a network elsewhere: copies its parameters and the optimiser's moments to model() and adam(), or back.
   virtual void fetch() {}

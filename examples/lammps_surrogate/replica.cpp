@@ -110,6 +110,7 @@ void Replica::step_and_gossip() {
   }
   if (method_ == Method::push) return;
   for (int layer = 0; layer < layers(); ++layer) exchange_.finish(layer);
+  for (int layer = 0; layer < layers(); ++layer) exchange_.mix_moments(layer, network_->second_moments(layer));
 }
 
 double Replica::test(const Samples& samples) {

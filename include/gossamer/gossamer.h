@@ -372,6 +372,18 @@ GOSS_API goss_status goss_mix_flush(goss_tensor* tensor);
  * Errors: NUMERIC (a model has NaN or Inf; `mean` is unchanged), UNSUPPORTED (within a step, unless it is a flush). */
 GOSS_API goss_status goss_mix_mean(goss_tensor* tensor, const void* model, void* mean);
 
+/* Lets the ranks share Adam's second moments. If each rank divides by its own moments, ranks with unlike data vote
+ * instead of adding their gradients, and miss the optimum. Call it after each goss_mix of the tensor. `moments` has one
+ * value for each element: a double if the tensor is GOSS_FLOAT64, and otherwise a float.
+ *
+ * Most calls return at once. Some of those that follow an exchange add up the sums of each matrix's rows and columns
+ * over all ranks, and scale `moments` to them (docs/reference/methods/outer_steps.md). These calls block, also under
+ * late=. All ranks must make them in the same order as their calls without a tensor. Under on_failure=shrink, call it
+ * after goss_step_end. It leaves `moments` alone if the members change meanwhile.
+ *
+ * Errors: UNSUPPORTED (within a step, if the moments are due). */
+GOSS_API goss_status goss_mix_moments(goss_tensor* tensor, void* moments);
+
 /* Under mixing=mean an exchange leaves out a rank whose model has blown up, and gives it the common model. This
  * function writes 1 to *dropped if that has happened to this rank since the last time it asked, and otherwise 0. Clear
  * the optimiser's momentum then, which has blown up, too. Local. */
@@ -457,8 +469,9 @@ GOSS_API goss_status goss_push(goss_tensor* tensor, void* data);
  * estimate x/w. *messages gets the number of shares that have arrived, or of exchanges under mixing=pairwise; that may
  * be 0. `messages` may be NULL.
  *
- * By default goss_pull never waits for another rank. Under staleness=S it waits until no in-neighbour is more than S
- * pushes behind this rank.
+ * Under push-sum goss_pull waits until no in-neighbour is more than one push behind this rank. After half a second it
+ * goes on without such a neighbour, until that neighbour pushes again. staleness=S sets a bound that always holds, and
+ * under staleness=none or mixing=pairwise goss_pull never waits.
  *
  * A rank can receive only after its first push or pull. From then on it holds a copy of the tensor for each
  * in-neighbour and each out-neighbour, or four copies under mixing=pairwise.
@@ -1123,6 +1136,24 @@ GOSS_API goss_status goss_tensor_check_shape(goss_tensor* tensor, int ndim, cons
  *
  * Errors: ARGUMENT. */
 GOSS_API goss_status goss_mix_schedule(const goss_comm* comm, uint64_t made, uint64_t* steps);
+
+/* The parts of goss_mix_moments, for bindings whose optimisers keep an array for each weight. All are local.
+ *
+ * goss_moments_due tells whether the moments are shared after `steps` calls of goss_mix. goss_moments_sum writes
+ * goss_moments_count numbers of the type bfloat16. `weight` is Adam's bias correction, and a rank without moments has
+ * zeros in place of these sums. goss_moments_fit takes this rank's sums, and their sum or mean over the ranks. The
+ * optimiser may have made further steps meanwhile.
+ *
+ * Errors: ARGUMENT. */
+typedef struct goss_moments {
+  goss_dtype dtype; /* GOSS_FLOAT32 or GOSS_FLOAT64 */
+  size_t rows, columns;
+  void* values; /* in host memory */
+} goss_moments;
+GOSS_API goss_status goss_moments_due(const goss_comm* comm, uint64_t steps, int* due);
+GOSS_API size_t goss_moments_count(size_t rows, size_t columns);
+GOSS_API goss_status goss_moments_sum(const goss_moments* moments, double weight, uint16_t* sums);
+GOSS_API goss_status goss_moments_fit(const goss_moments* moments, const uint16_t* own, const uint16_t* all, int ranks);
 
 /* Arranges that done(context, status) is called once when the request's call has ended. `done` runs on the thread that
  * moves the messages. If the call has already ended, `done` runs at once on the calling thread. Never blocks.

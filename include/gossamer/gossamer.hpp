@@ -266,6 +266,12 @@ class Tensor {
   void mix_mean(Array model, Array mean) { check(goss_mix_mean(get(), fitting(model), fitting(mean))); }
   void mix_mean(Array model) { mix_mean(model, model); }
 
+  /// goss_mix_moments.
+  void mix_moments(Array moments) {
+    const goss_dtype dtype = goss_tensor_dtype(get()) == GOSS_FLOAT64 ? GOSS_FLOAT64 : GOSS_FLOAT32;
+    check(goss_mix_moments(get(), fitting(moments, dtype)));
+  }
+
   /// goss_tensor_weight.
   [[nodiscard]] double weight() const {
     double found = 1;
@@ -315,11 +321,13 @@ class Tensor {
 
   /// Returns the address of data that fit this tensor.
   [[nodiscard]] void* fitting(Array data) const {
+    return fitting(data, static_cast<goss_dtype>(goss_tensor_dtype(get())));
+  }
+  [[nodiscard]] void* fitting(Array data, goss_dtype dtype) const {
     if (!handle_) throw Error(GOSS_ERR_ARGUMENT, "the tensor is empty or was moved from: make one by Comm::tensor");
     if (data.is_exact()) {
       throw Error(GOSS_ERR_ARGUMENT, "'" + name_ + "' takes no exact() array: give the tensor the codec \"identity\"");
     }
-    const auto dtype = static_cast<goss_dtype>(goss_tensor_dtype(get()));
     const std::size_t count = goss_tensor_count(get());
     if (data.dtype() == dtype && data.count() == count) {
       const std::size_t dims[] = {data.rows(), data.columns()};

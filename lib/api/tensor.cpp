@@ -5,9 +5,11 @@
 #include <variant>
 
 #include "base/checksum.hpp"
+#include "compress/kernels/half.hpp"
 #include "lib/api/calls.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
 #include "lib/gossip/registry.hpp"
+#include "lib/outer/second_moments.hpp"
 
 using namespace gossamer;
 
@@ -132,7 +134,9 @@ goss_tensor* tensor_of(goss_request* request) {
 
 template <typename Number>
 void add_up(Communicator& comm, std::span<Number> values) {
-  const DType type = std::is_same_v<Number, double> ? DType::float64 : DType::float32;
+  const DType type = std::is_same_v<Number, double>  ? DType::float64
+                     : std::is_same_v<Number, float> ? DType::float32
+                                                     : DType::bfloat16;
   Exchange sum = comm.take_unregistered({type, values.size(), "identity", Reduction::sum});
   sum.request.data = reinterpret_cast<std::byte*>(values.data());
   make(sum);
@@ -170,6 +174,54 @@ void sum_over_ranks(TensorSlot& slot, std::span<double> values) {
   std::ranges::transform(values, narrow.begin(), [](double each) { return static_cast<float>(each); });
   add_up(comm, std::span(narrow));
   std::ranges::copy(narrow, values.begin());
+}
+
+void sum_over_ranks(TensorSlot& slot, std::span<MomentSum> sums) {
+  if (!slot.comm->team().config.survives) return add_up(*slot.comm, sums);
+  std::vector<double> wide(sums.size());
+  std::ranges::transform(sums, wide.begin(), bfloat16_to_float);
+  sum_over_ranks(slot, wide);
+  std::ranges::transform(wide, sums.begin(), [](double each) { return float_to_bfloat16(static_cast<float>(each)); });
+}
+
+/// Collective. `values` are in host memory.
+void share_moments(TensorSlot& slot, DType dtype, std::byte* values) {
+  const auto for_each_array = [&](auto work) {
+    std::size_t start = 0;
+    for (const Matrices::Matrix& each : slot.tensor->plan().matrices().appended()) {
+      const std::size_t count = count_of_sums(each.rows, each.columns);
+      work(SecondMoments{dtype, each.rows, each.columns, values + each.offset * size_of(dtype)}, start, count);
+      start += count;
+    }
+  };
+  std::vector<MomentSum> own;
+  for_each_array([&](const SecondMoments& array, std::size_t start, std::size_t count) {
+    own.resize(start + count);
+    take_sums(array, 1, std::span(own).subspan(start));
+  });
+  std::vector<MomentSum> all = own;
+  sum_over_ranks(slot, all);
+  for_each_array([&](const SecondMoments& array, std::size_t start, std::size_t count) {
+    fit_to_sums(array, std::span(own).subspan(start, count), std::span(all).subspan(start, count),
+                slot.comm->team().size);
+  });
+}
+
+/// Returns the number of models that were mixed in.
+int pull_at_pace(TensorSlot& slot, std::byte* model) {
+  constexpr double kPatienceSeconds = 0.5;
+  const Clock::time_point begin = Clock::now();
+  Asynchronous& mailbox = *slot.tensor->mailbox();
+  for (int total = 0;;) {
+    int count = 0;
+    slot.comm->start(slot, "pull", Form::blocking, [&] { return slot.tensor->pull(slot.open(model), count); });
+    slot.comm->wait(slot);
+    total += count;
+    const double left = kPatienceSeconds - seconds_since(begin);
+    if (!mailbox.awaits_neighbours(left <= 0)) return total;
+    const TimeBlocked::Span blocked(slot.comm->team().observations->blocked);
+    slot.comm->team().engine->linger(left, [&] { return mailbox.has_messages(); });
+  }
 }
 
 /// Under mixing=pairwise: waits until all ranks have ended their exchanges, and adds this rank's to `model`. This rank
@@ -296,6 +348,27 @@ goss_status goss_mix_mean(goss_tensor* tensor, const void* model, void* mean) {
   });
 }
 
+goss_status goss_mix_moments(goss_tensor* tensor, void* moments) {
+  return guard([&] {
+    TensorSlot& slot = slot_of(tensor);
+    Tensor& mixed = idle_tensor(tensor);
+    std::byte* const given =
+        mixed.shape().count() > 0 ? &required(static_cast<std::byte*>(moments), "moments") : nullptr;
+    if (mixed.team().size == 1 || !are_moments_due(mixed.team().gossip, mixed.plan().progress().mixes)) return;
+    slot.comm->expect_no_step("goss_mix_moments");
+    const DType dtype = mixed.shape().dtype == DType::float64 ? DType::float64 : DType::float32;
+    const std::size_t bytes = mixed.shape().count() * size_of(dtype);
+    HostView view;
+    try {
+      if (mixed.team().config.survives) mixed.wait_for_exchange();
+      share_moments(slot, dtype, view.open(given, bytes));
+      view.write_back();
+    } catch (const Error& error) {
+      if (error.status() != Status::peer || !mixed.team().config.shrinks) throw;
+    }
+  });
+}
+
 goss_status goss_mix_dropped(goss_comm* comm, int* dropped) {
   return guard([&] {
     required(dropped, "dropped");
@@ -369,9 +442,7 @@ goss_status goss_pull(goss_tensor* tensor, void* data, int* messages) {
     slot.comm->tensors().expect_idle(slot);
     slot.tensor->prepare_mailbox();
     note_call(slot, Use::push);
-    int count = 0;
-    slot.comm->start(slot, "pull", Form::blocking, [&] { return slot.tensor->pull(slot.open(model), count); });
-    slot.comm->wait(slot);
+    const int count = pull_at_pace(slot, model);
     if (messages != nullptr) *messages = count;
   });
 }

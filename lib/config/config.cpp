@@ -113,9 +113,10 @@ constexpr std::array kKeys = {
     Key{"weights", "auto",
         "The rule for the weights of a gossip graph's edges: auto, metropolis, uniform, out-uniform, max-degree, "
         "laplacian, lazy or given. Without this key a fixed graph gets lazy weights."},
-    Key{"staleness", "none",
+    Key{"staleness", "auto",
         "In asynchronous gossip, goss_pull waits if this rank is more than so many pushes ahead of a rank that sends "
-        "to it. An integer from 0."},
+        "to it: an integer from 0, or none. With auto the bound is 1, but a rank that lags for half a second is left "
+        "behind."},
     Key{"meet", "",
         "Under on_failure=shrink a process looks for the group at these hosts, such as node1,node[2-4]:29600. A file "
         "may stand here, too: your own list of hosts, or a new file that the members write. If empty, MASTER_ADDR and "
@@ -335,7 +336,8 @@ Config Config::parse(std::string_view text) {
     config.topology = "complete";
   }
   read_local_steps(options, config);
-  if (options.text("staleness") != "none")
+  config.keeps_pace = options.text("staleness") == "auto";
+  if (!config.keeps_pace && options.text("staleness") != "none")
     config.staleness = static_cast<std::uint64_t>(options.integer("staleness", 0, INT64_MAX));
   config.outer = options.text("outer");
   const std::string outer = Spec::parse(config.outer).name;
@@ -402,7 +404,10 @@ std::string Config::compared() const {
 std::string Config::common() const {
   return sentence(
       "topology=", as_word(topology), " weights=", weights, " mixing=", as_word(mixing), " every=", every,
-      " every_from=", every_from, " staleness=", staleness ? std::to_string(*staleness) : "none",
+      " every_from=", every_from, " staleness=",
+      staleness    ? std::to_string(*staleness)
+      : keeps_pace ? "auto"
+                   : "none",
       " outer=", as_word(outer), " codec=", as_word(codec), " transport=", as_word(transport), " on_failure=",
       survives  ? "continue"
       : shrinks ? "shrink"

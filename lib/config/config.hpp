@@ -52,7 +52,8 @@ struct Config {
   std::optional<double> period_seconds;  ///< nothing: each rank makes all of its local steps
   std::uint64_t fragments = 1;
   std::uint64_t late = 0;
-  std::optional<std::uint64_t> staleness;  ///< nothing: goss_pull does not wait
+  std::optional<std::uint64_t> staleness;  ///< nothing: auto or none
+  bool keeps_pace = true;                  ///< staleness=auto
   std::string transport;
   double timeout_seconds = 30;
   /// Calls wait so long for a rank that lives. The default is that of PyTorch, and a written timeout= replaces it.
@@ -116,7 +117,7 @@ struct Config {
   [[nodiscard]] TlsUse tls_of_data() const noexcept;
   /// Refers to this object.
   [[nodiscard]] GossipChoice gossip() const noexcept {
-    return {mixing, outer, every, every_from, staleness, fragments, late, is_isotropic, between_neighbours};
+    return {mixing, outer, every, every_from, staleness, fragments, late, is_isotropic, between_neighbours, keeps_pace};
   }
 };
 

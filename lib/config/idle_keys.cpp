@@ -203,9 +203,10 @@ void IdleKeys::note_codec(std::string_view asked, std::string_view in_use, std::
 }
 
 void IdleKeys::note_first(Use use) {
-  if ((uses_.fetch_or(bit(use)) & bit(use)) != 0) return;
+  const unsigned earlier = uses_.fetch_or(bit(use));
+  if ((earlier & bit(use)) != 0) return;
   const KeyFacts facts{config_, by_environment_, bit(use)};
-  if (use == Use::plain_sum && config_.max_norm_ratio) {
+  if (use == Use::plain_sum && config_.max_norm_ratio && (earlier & bit(Use::mix)) == 0) {
     log_.warn("max_norm_ratio=", *config_.max_norm_ratio, " does not guard all-reduces without a tensor, such as ",
               "goss_comm_allreduce. It guards those of registered tensors, and goss_allreduce_arrays");
   }

@@ -28,6 +28,7 @@ struct GossipChoice {
   std::uint64_t late = 0;       ///< calls after which the result of an exchange is applied; every / fragments at most
   bool is_isotropic = false;    ///< `outer` is iso or adaptive
   bool between_neighbours = false;  ///< `mixing` is not mean
+  bool keeps_pace = false;          ///< staleness=auto
 
   /// Whether exchanges are those of Fragments.
   [[nodiscard]] bool in_fragments() const noexcept { return !between_neighbours && (fragments > 1 || late > 0); }

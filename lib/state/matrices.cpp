@@ -39,12 +39,14 @@ Matrices Matrices::of(const Shape& shape, Matrices packed) {
 void Matrices::append(std::size_t rows, std::size_t columns) {
   if (std::min(rows, columns) >= kShortestSide) all_.push_back({count_, rows, columns});
   if (rows * columns > 0) arrays_.push_back({count_, rows * columns});
+  appended_.push_back({count_, rows, columns});
   count_ += rows * columns;
 }
 
 void Matrices::append(const Matrices& other) {
   for (const Matrix& each : other.all_) all_.push_back({count_ + each.offset, each.rows, each.columns});
   for (const ElementRange& each : other.arrays_) arrays_.push_back({count_ + each.offset, each.count});
+  for (const Matrix& each : other.appended_) appended_.push_back({count_ + each.offset, each.rows, each.columns});
   count_ += other.count_;
 }
 

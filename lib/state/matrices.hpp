@@ -42,6 +42,8 @@ class Matrices {
   [[nodiscard]] Matrices within(ElementRange part) const;
   /// The matrices in their order, with large ones cut into blocks of rows. That bounds the work for each element.
   [[nodiscard]] std::vector<Matrix> blocks() const;
+  /// All arrays that append() has got, also those with short sides.
+  [[nodiscard]] const std::vector<Matrix>& appended() const noexcept { return appended_; }
   /// What each packed array has of `part`, whether the array is a matrix or not. No range is empty.
   [[nodiscard]] std::vector<ElementRange> arrays_in(ElementRange part) const;
 
@@ -49,6 +51,7 @@ class Matrices {
   [[nodiscard]] std::size_t border_near(std::size_t wanted, std::size_t tolerance) const noexcept;
 
   std::vector<Matrix> all_;
+  std::vector<Matrix> appended_;
   std::vector<ElementRange> arrays_;
   std::size_t count_ = 0;  // The array has so many elements, including those between the matrices.
 };

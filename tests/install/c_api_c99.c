@@ -317,6 +317,12 @@ static void state_of_tensors(goss_comm* comm) {
   OK(goss_tensor_set_priority(tensor, -3));
   REFUSED(goss_tensor_set_priority(NULL, 0));
   REFUSED(goss_tensor_second_moments(NULL, NULL));
+  REFUSED(goss_mix_moments(NULL, NULL));
+  REFUSED(goss_mix_moments(tensor, NULL));
+  REFUSED(goss_moments_due(NULL, 1, NULL));
+  REFUSED(goss_moments_sum(NULL, 1, NULL));
+  REFUSED(goss_moments_fit(NULL, NULL, NULL, 1));
+  TRUE(goss_moments_count(5, 7) - goss_moments_count(0, 0) == 12);
   OK(goss_tensor_residual(tensor, residual));
   for (int i = 0; i < COUNT; ++i) TRUE(residual[i] == 0);
   free(saved);

@@ -114,6 +114,11 @@ class GpuNetwork final : public Network {
     const auto [weight, bias] = parts_of(layer);
     return {weight->gradient.data(), bias->gradient.data()};
   }
+  Arrays second_moments(int layer) override {
+    check(cudaStreamSynchronize(stream_));
+    const auto [weight, bias] = parts_of(layer);
+    return {weight->second.data(), bias->second.data()};
+  }
 
   void fetch() override { copy_all(false); }
   void store() override { copy_all(true); }

@@ -33,6 +33,11 @@ class Asynchronous {
   /// Mixes into `model` what neighbours have sent. Sets `messages` to the number of models mixed in since the last
   /// pull.
   virtual Task pull(Call& call, MutableBytes model, int& messages) = 0;
+  /// For methods that keep pace, after a pull: whether that pull should wait for more messages. Once `is_impatient`,
+  /// this rank goes on without the neighbours that lag, until it hears from them again.
+  [[nodiscard]] virtual bool awaits_neighbours(bool /*is_impatient*/) noexcept { return false; }
+  /// Whether the next pull would take a message. Only for the driving thread.
+  [[nodiscard]] virtual bool has_messages() const noexcept { return false; }
   /// For methods with partners: this rank begins no exchange until its next push or pull. Any thread.
   virtual void pause() noexcept {}
   /// Lets a rank reply that has made no push or pull.

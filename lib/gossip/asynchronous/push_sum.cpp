@@ -9,15 +9,19 @@ namespace {
 
 constexpr int kPasses = 4;              // over the senders in one pull, so that fast senders cannot hold a rank in it
 constexpr double kLeastShare = 1e-200;  // of weight; a smaller share is not sent
+// Under staleness=auto a neighbour that takes no messages gets no more than so many notices.
+constexpr std::uint64_t kMostNotices = 16;
 
 }  // namespace
 
 AsynchronousPushSum::AsynchronousPushSum(const AsynchronousSetup& setup)
-    : topology_(setup.topology),
+    : engine_(setup.engine),
+      topology_(setup.topology),
       rank_(setup.engine.rank()),
       messages_(setup.models),
       credits_(setup.answers),
       staleness_(setup.gossip.staleness),
+      keeps_pace_(setup.gossip.keeps_pace && topology_.period() == 1),
       dtype_(setup.shape.dtype),
       bytes_(setup.shape.bytes()) {
   for (const int sender : neighbours_of(topology_, rank_, &Neighbourhood::in))
@@ -50,7 +54,7 @@ Task AsynchronousPushSum::push(Call& call, Bytes model) {
     Link& link = *std::ranges::find(outgoing_, edge.rank, &Link::rank);
     const Header header{std::min(edge.weight * whole, state_.weight), pushes_};
     if (link.flight.under_way() || link.credit.under_way() || !(header.share > kLeastShare)) {
-      if (staleness_) co_await send_notice(call, link);
+      if (staleness_ || (keeps_pace_ && link.notices_in_a_row++ < kMostNotices)) co_await send_notice(call, link);
       continue;
     }
     // The transfers of the last message are over. If one went wrong, outcome() throws, or is empty where the neighbour
@@ -62,6 +66,7 @@ Task AsynchronousPushSum::push(Call& call, Bytes model) {
     std::ranges::copy(model, link.message.bytes().begin() + sizeof header);
     link.flight.send(edge.rank, messages_.from_rank(Phase::push, rank_), link.message.bytes(), call.traffic);
     link.credit.receive(edge.rank, credits_.from_rank(Phase::push, edge.rank), {});
+    link.notices_in_a_row = 0;
     state_.weight -= header.share;
     ledger_.gave(edge.rank, header.share);
   }
@@ -100,6 +105,21 @@ Task AsynchronousPushSum::pull(Call& call, MutableBytes model, int& messages) {
   }
 }
 
+bool AsynchronousPushSum::awaits_neighbours(bool is_impatient) noexcept {
+  bool awaits = false;
+  for (Link& link : incoming_) {
+    const bool lags = keeps_pace_ && pushes_ > link.pushes + link.forgiven + 1 && !engine_.failed(link.rank);
+    link.is_left_behind |= lags && is_impatient;
+    awaits |= lags && !link.is_left_behind;
+  }
+  return awaits;
+}
+
+bool AsynchronousPushSum::has_messages() const noexcept {
+  return std::ranges::any_of(incoming_,
+                             [](const Link& link) { return !link.flight.under_way() && !link.flight.has_failed(); });
+}
+
 void AsynchronousPushSum::receive(Link& link) const {
   link.flight.receive(link.rank, messages_.from_rank(Phase::push, link.rank), link.message.bytes());
 }
@@ -127,6 +147,7 @@ Task AsynchronousPushSum::take(Call& call, Link& link, MutableBytes model, int& 
     ++messages;
   }
   link.pushes = header.pushes;
+  if (std::exchange(link.is_left_behind, false)) link.forgiven = pushes_ - std::min(link.pushes, pushes_);
   receive(link);
 }
 

@@ -9,7 +9,7 @@
 
 namespace gossamer {
 
-/// Push-sum without rounds: ranks send each other shares of their models' mass and wait for nobody.
+/// Push-sum without rounds: ranks send each other shares of their models' mass.
 ///
 /// Every rank has a weight w, at first 1. A push sends every out-neighbour j the share a_ji of the mass, that is the
 /// model and the weight a_ji·w, which the sender then lacks. A pull makes the model the mean, by weight, of itself and
@@ -24,6 +24,9 @@ namespace gossamer {
 /// bound. Each message says how many pushes its sender has made; where the credit is missing, a notice of 16 bytes says
 /// it instead. The rank with the fewest pushes never waits, so ranks that push equally often never wait for each other
 /// in a circle.
+///
+/// Under staleness=auto the bound is 1, but the caller of the pull does the waiting, and gives up after a while. A
+/// neighbour that comes back after that need not catch up.
 class AsynchronousPushSum final : public Asynchronous {
  public:
   explicit AsynchronousPushSum(const AsynchronousSetup& setup);
@@ -31,6 +34,8 @@ class AsynchronousPushSum final : public Asynchronous {
   void open() override;
   Task push(Call& call, Bytes model) override;
   Task pull(Call& call, MutableBytes model, int& messages) override;
+  [[nodiscard]] bool awaits_neighbours(bool is_impatient) noexcept override;
+  [[nodiscard]] bool has_messages() const noexcept override;
   void close() override;
 
   [[nodiscard]] const State& state() const noexcept override { return state_; }
@@ -60,6 +65,9 @@ class AsynchronousPushSum final : public Asynchronous {
     Flight credit;
     std::deque<Notice> notices;  ///< to an out-neighbour; those that have arrived are used again
     std::uint64_t pushes = 0;    ///< of an in-neighbour, as far as this rank knows
+    std::uint64_t forgiven = 0;  ///< pushes that an in-neighbour has missed while this rank went on without it
+    bool is_left_behind = false;
+    std::uint64_t notices_in_a_row = 0;  ///< to an out-neighbour
   };
 
   void receive(Link& link) const;
@@ -71,11 +79,13 @@ class AsynchronousPushSum final : public Asynchronous {
     return staleness_ && pushes_ > link.pushes && pushes_ - link.pushes > *staleness_;
   }
 
+  const Engine& engine_;
   const Topology& topology_;
   int rank_;
   Tag messages_;
   Tag credits_;
   std::optional<std::uint64_t> staleness_;
+  bool keeps_pace_;  // staleness=auto
   DType dtype_;
   std::size_t bytes_;  // of a model
   std::deque<Link> incoming_;

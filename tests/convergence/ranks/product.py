@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from typing import Callable, TypeVar
@@ -9,6 +10,7 @@ from typing import Callable, TypeVar
 import torch
 
 import gossamer
+from gossamer._core.library import library
 from gossamer._torch.vectors import sides_of
 
 from .training import Exchange, Layout
@@ -77,6 +79,7 @@ class Models(Ranks):
         sides = [pair for each in layout.tensors(models[0]).values() for pair in sides_of(each)]
         self._tensors = self._on_all(lambda rank: self._comms[rank]._packed_tensor("model", sides, "float32", None))
         self._rows = list(models.numpy())
+        self._optimiser = optimiser
         self._is_gossip = self._comms[0].config_value("mixing") != "mean"
         if not self._is_gossip:
             self._mix(flushes=True)
@@ -86,6 +89,14 @@ class Models(Ranks):
             models[0] = models.mean(0)
         else:
             self._mix(flushes=is_last)
+            self._share_moments()
+
+    def _share_moments(self) -> None:
+        (state,) = self._optimiser.state.values() or [{}]
+        due = ctypes.c_int()
+        library.goss_moments_due(self._comms[0]._handle, self._tensors[0].mix_steps(), ctypes.byref(due))
+        if due.value and "exp_avg_sq" in state:
+            self._on_all(lambda rank: self._tensors[rank].mix_moments(state["exp_avg_sq"][rank]))
 
     def _mix(self, flushes: bool) -> None:
         if flushes:

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <chrono>
 #include <cmath>
 #include <cstddef>
 #include <numeric>
@@ -135,6 +136,34 @@ TEST_CASE("staleness: a rank that only pulls waits for nobody, nor does one afte
     steps(5);
     ok(goss_tensor_reset(tensor.get()), "reset");
     pull(tensor.get(), model);
+    group.barrier();
+  });
+}
+
+TEST_CASE("by default a pull waits for a neighbour that lags, but not for one that has stopped") {
+  constexpr int kAlone = 1000;  // Waiting in each of these steps would exceed the test's deadline.
+  std::atomic<int> pushes_of_first{0};
+  std::atomic<bool> waits{true};
+  ThreadGroup group(2);
+  run_ranks(2, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, "transport=inproc");
+    const TensorHandle tensor = make_tensor(comm.get(), "w", {4}, "identity");
+    std::vector<float> model(4, static_cast<float>(rank));
+    const auto step = [&] {
+      const auto begin = std::chrono::steady_clock::now();
+      if (rank == 0) ++pushes_of_first;
+      ok(goss_push(tensor.get(), model.data()), "goss_push");
+      pull(tensor.get(), model);
+      if (std::chrono::steady_clock::now() - begin >= std::chrono::milliseconds(500)) waits = false;
+    };
+    for (int made = 1; made <= 50; ++made) {
+      if (rank == 0) std::this_thread::sleep_for(std::chrono::milliseconds(2));
+      step();
+      expect(rank == 0 || !waits || made <= pushes_of_first + 1, "rank 1 is ahead after ", made, " pushes");
+    }
+    for (int i = 0; i < kAlone && rank == 1; ++i) step();
+    group.barrier();
+    for (int i = 0; i < 50; ++i) step();
     group.barrier();
   });
 }

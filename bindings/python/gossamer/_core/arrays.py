@@ -54,6 +54,8 @@ def view(array: Any, *, written: bool = True) -> View:
     """
     if _is_of_torch(array):
         return _reached(array, _form_of_torch(array), written)
+    if isinstance(array, View):
+        return array
     constant = _CONSTANT.get(type(array).__module__.partition(".")[0])
     if constant and not written:
         readable = sys.modules["numpy"].asarray(array)

@@ -706,6 +706,14 @@ class Tensor(Closing):
             self._comm._end_call(library.goss_mix_mean(self._handle, model.address, place.address), place)
         return result
 
+    def mix_moments(self, moments: Any) -> None:
+        """Lets the ranks share Adam's second moments. Call it after each mix, on all ranks. `moments` has the tensor's
+        shape, and the type float64 if the tensor has it, otherwise float32."""
+        place = view(moments)
+        expect_like(self.name, self._form._replace(dtype="float64" if self.dtype == "float64" else "float32"), place)
+        with self._comm._blocking_call("tensor.mix_moments()"):
+            self._comm._end_call(library.goss_mix_moments(self._handle, place.address), place)
+
     def flush_next_mix(self) -> None:
         """Lets the next mix exchange the whole model, without counting a step (docs/outer.md). All ranks call this."""
         self._comm._check(library.goss_mix_flush(self._handle))

@@ -88,6 +88,11 @@ goss_status goss_mix_due(const goss_tensor* tensor, int* due);
 goss_status goss_mix_ranges(const goss_tensor* tensor, goss_range* read, goss_range* written, goss_range* corrected);
 goss_status goss_mix_steps(const goss_tensor* tensor, uint64_t* steps);
 goss_status goss_mix_schedule(const goss_comm* comm, uint64_t made, uint64_t* steps);
+goss_status goss_mix_moments(goss_tensor* tensor, void* moments);
+goss_status goss_moments_due(const goss_comm* comm, uint64_t steps, int* due);
+size_t goss_moments_count(size_t rows, size_t columns);
+goss_status goss_moments_sum(const goss_moments* moments, double weight, uint16_t* sums);
+goss_status goss_moments_fit(const goss_moments* moments, const uint16_t* own, const uint16_t* all, int ranks);
 goss_status goss_push(goss_tensor* tensor, void* data);
 goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);
 goss_status goss_tensor_weight(const goss_tensor* tensor, double* weight);
@@ -211,6 +216,17 @@ class Samples(ctypes.Structure):
     """goss_samples"""
 
     _fields_ = [("weight", ctypes.c_double), ("loss", ctypes.c_double)]
+
+
+class Moments(ctypes.Structure):
+    """goss_moments"""
+
+    _fields_ = [
+        ("dtype", ctypes.c_int),
+        ("rows", ctypes.c_size_t),
+        ("columns", ctypes.c_size_t),
+        ("values", ctypes.c_void_p),
+    ]
 
 
 class Step(ctypes.Structure):

@@ -65,7 +65,7 @@ class FirstStep:
         ours = {*map(id, self._weights.module.parameters()), *map(id, self._weights.optimisers.parameters())}
         if ours.isdisjoint(map(id, parameters_of(optimiser))):
             return
-        mend_loaded_moments(optimiser)
+        mend_loaded_moments(optimiser, self._comm.size)
         # Before a load, PyTorch's get_state_dict makes the moments by a step with the learning rate 0.
         if any(group.get("lr") != 0 for group in optimiser.param_groups):
             self._check_weights()

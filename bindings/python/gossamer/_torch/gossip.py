@@ -43,7 +43,7 @@ class Gossip(Outer):
 
     Args:
         module: The model, without DistributedDataParallel and FSDP2.
-        optimizer: The module's optimiser, or a list of its optimisers. Each rank keeps its own moments.
+        optimizer: The module's optimiser, or a list of its optimisers. The ranks share Adam's second moments.
         config: Settings as text, such as `mixing=pairwise` (docs/configuration.md). Keys that it does not name
             get the defaults of gossip.
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.

@@ -79,9 +79,10 @@ class Island:
         tensors: Mapping[str, torch.Tensor] = shared_among(self.module, self._local, named)
         for name in tensors if names is None or not tensors else names:
             if name in tensors and has_values(tensors[name]):
-                self._broadcast(real(tensors[name]))
+                self.broadcast(real(tensors[name]))
 
-    def _broadcast(self, values: torch.Tensor) -> None:
+    def broadcast(self, values: torch.Tensor) -> None:
+        """Collective among the replicas. All get the values of the first."""
         dense = values.contiguous()
         for group in self._replicas:
             dist.broadcast(dense.view(-1).view(torch.uint8), dist.get_global_rank(group, 0), group)

@@ -26,6 +26,7 @@ from .._checks.replicas import (
 from .._core.communicator import Comm
 from .._training.rules import Rule
 from .._training.weights import Weights
+from .adam_moments import AdamMoments
 from .batch_norms import BatchNorms
 from .limits import Limits
 from .load_hook import LoadHook
@@ -65,6 +66,7 @@ class ModuleWeights(Weights):
         self.packing = Packing()  #: of the registered vectors
         self._is_fixed = is_fixed
         self._masters: dict[int, torch.Tensor] = {}  # by the parameter's id, during an exchange
+        self._moments = AdamMoments(optimisers, self.selection, self._masters)
         self._spare_buffers = SpareBuffers(module)
         self._limits = Limits()
         self._gossips = False
@@ -112,7 +114,7 @@ class ModuleWeights(Weights):
     @contextlib.contextmanager
     def beside(self, masters: Iterable[tuple[torch.Tensor, torch.Tensor]]) -> Iterator[None]:
         """Around an exchange. masters: pairs of a parameter and its master weights."""
-        self._masters.update((id(parameter), master) for parameter, master in masters if self._gossips)
+        self._masters.update((id(parameter), master) for parameter, master in masters)
         try:
             yield
         finally:
@@ -257,6 +259,9 @@ class ModuleWeights(Weights):
     def clear_moments(self) -> None:
         self.optimisers.find_owners(self.parameters.values())
         self.optimisers.clear_moments()
+
+    def second_moments(self) -> AdamMoments:
+        return self._moments
 
     def expect_no_averaging(self) -> None:
         mine = set(map(id, self.parameters.values()))

@@ -41,21 +41,21 @@ def _prefer_lowest_rank(planners: Any) -> None:
     planners.create_global_plan = create_global_plan
 
 
-def drop_unfit_moments(optimiser: torch.optim.Optimizer) -> bool:
+def drop_unfit_moments(optimiser: torch.optim.Optimizer, ranks: int = 1) -> bool:
     """Sets Adam's first moments to 0 if no series of gradients can have led to its moments. Returns whether it has."""
     if not isinstance(optimiser, _ADAMS):
         return False
     groups = optimiser.param_groups
     states = [(group, optimiser.state.get(each, {})) for group in groups for each in group["params"]]
     states = [(group, state) for group, state in states if {"exp_avg", "exp_avg_sq"} <= state.keys()]
-    are_unfit = any(_are_unfit(state["exp_avg"], state["exp_avg_sq"], group) for group, state in states)
+    are_unfit = any(_are_unfit(state["exp_avg"], state["exp_avg_sq"], group, ranks) for group, state in states)
     for _, state in states if are_unfit else ():
         real(state["exp_avg"]).zero_()
     return are_unfit
 
 
-def mend_loaded_moments(optimiser: torch.optim.Optimizer) -> None:
-    if drop_unfit_moments(optimiser):
+def mend_loaded_moments(optimiser: torch.optim.Optimizer, ranks: int) -> None:
+    if drop_unfit_moments(optimiser, ranks):
         warnings.warn(
             f"gossamer: the first and second moments of {type(optimiser).__name__} come from different ranks, so the "
             "first moments begin anew. Save the optimiser of a single rank: give torch.distributed.checkpoint "
@@ -65,13 +65,14 @@ def mend_loaded_moments(optimiser: torch.optim.Optimizer) -> None:
         )
 
 
-def _are_unfit(first: torch.Tensor, second: torch.Tensor, group: dict[str, Any]) -> bool:
-    """By the inequality of Cauchy and Schwarz, |first| ≤ bound · √second."""
+def _are_unfit(first: torch.Tensor, second: torch.Tensor, group: dict[str, Any], ranks: int) -> bool:
+    """By the inequality of Cauchy and Schwarz, |first| ≤ bound · √second. A shared second moment may be as small as an
+    nth of the rank's own."""
     beta1, beta2 = map(float, group["betas"])
     if beta1**2 >= beta2:
         return False
     bound = (1 - beta1) / math.sqrt((1 - beta2) * (1 - beta1**2 / beta2))
-    limit = max(2 * bound, _LEAST_LIMIT)
+    limit = max(2 * bound, _LEAST_LIMIT) * math.sqrt(ranks)
     floor = group["eps"] + math.sqrt(torch.finfo(real(second).dtype).tiny)  # A small second moment may underflow.
     pairs = zip(pieces(first, _PIECE), pieces(second, _PIECE))
     return any(bool((mean.abs() > limit * (square.sqrt() + floor)).any()) for mean, square in pairs)

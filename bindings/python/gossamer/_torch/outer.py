@@ -85,8 +85,9 @@ class Outer(Stateful):
             steps: `every=30`, `outer=adaptive` and `int4`.
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
         optimizer: The module's optimiser, or a list of its optimisers. What they train outside the module is
-            exchanged, too. Their master weights get the results of the exchanges, and their moments are cleared after
-            a NaN. Without the argument `Outer` searches the process for the optimisers when it needs them.
+            exchanged, too. Their master weights get the results of the exchanges. The ranks share Adam's second
+            moments, and clear all moments after a NaN. Without the argument `Outer` searches the process for the
+            optimisers.
         local: The names of parameters, buffers and layers that stay each rank's own. The names in the module's
             `_ddp_params_and_buffers_to_ignore` count, too.
         keep: Further objects that a flush makes alike, such as a moving average of the weights. Each needs
@@ -244,10 +245,13 @@ class Outer(Stateful):
 
     def _hand_round(self, names: Optional[list[str]]) -> None:
         """Gives the other replicas the count of the steps, and these parameters. None stands for the whole module."""
-        steps = self._steps
+        steps, moments = self._steps, self._weights.second_moments()
+        written, moments.written = moments.written, {}
         with self._on_device():
-            names, *counts = self._island.hand_round((names, steps.steps, steps.steps_since_anew))
+            names, written, *counts = self._island.hand_round((names, written, steps.steps, steps.steps_since_anew))
         self._island.hand_weights_round(names)
+        for tensor in moments.counterparts(written) if written else ():
+            self._island.broadcast(tensor)
         if isinstance(steps, _ReplicasSteps):
             steps.steps, steps.steps_since_anew = counts
 

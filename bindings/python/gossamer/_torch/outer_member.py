@@ -61,7 +61,7 @@ class OuterMember(Member):
     def _start(self, resumes: bool) -> None:
         save_moments_of_one_rank()
         for optimiser in self._weights.optimisers:
-            mend_loaded_moments(optimiser)
+            mend_loaded_moments(optimiser, self.comm.size)
         if resumes:
             self._exchanges.snapshot_weights()
         else:
@@ -139,7 +139,7 @@ class OuterMember(Member):
 
     def _exchange(self, flushes: bool, shares_buffers: bool = False) -> None:
         """Ends the library's step by an outer step or a flush."""
-        with self._masters.writing():
+        with self._masters.writing() as masters, self._weights.beside(masters):
             self._synchronise(flushes, shares_buffers)
 
     def _synchronise(self, flushes: bool, shares_buffers: bool) -> None:
@@ -160,6 +160,8 @@ class OuterMember(Member):
             if is_member:
                 outer.share_after(heard)
                 lacks_weights = False
+                if not (flushes or heard.begins_anew):
+                    outer.share_moments(waits=True)
                 if heard.new:
                     self._catch_up()
                 if shares_buffers:
@@ -203,4 +205,4 @@ class OuterMember(Member):
         super()._accept_weights()
         self._exchanges.accept_weights()
         for optimiser in self._weights.optimisers:  # A newcomer gets a part of each member's moments.
-            drop_unfit_moments(optimiser)
+            drop_unfit_moments(optimiser, self.comm.size)

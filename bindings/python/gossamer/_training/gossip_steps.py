@@ -13,6 +13,7 @@ from .._core.errors import Error, Status, refuse
 from .local_steps import LocalSteps, Origin
 from .neighbours import is_one_ranks_state, is_survived, read_step
 from .notes import Note, Tally
+from .shared_moments import as_bfloat16
 from .weights import Vector, Weights
 
 
@@ -34,6 +35,7 @@ class GossipSteps(LocalSteps):
         self._flag = array.array("d", [0])
         if self._survives or comm.config_value("mixing") == "pairwise":
             self._flags = comm.tensor("flags of the ranks", self._flag, codec="identity")
+        self._moment_sums: Optional[Tensor] = None  # unless no rank has Adam
         super().__init__(comm, weights)
 
     def share_of_ranks(self, flag: bool) -> float:
@@ -73,12 +75,36 @@ class GossipSteps(LocalSteps):
             refuse(f"rank {self._comm.rank} has loaded weights, so a step cannot come next: {self._AFTER_LOADS}")
 
     def _make_due_exchange(self) -> None:
-        if self.exchange(flushes=False).begins_anew:
+        try:
+            begins_anew = self.exchange(flushes=False).begins_anew
+        except Error as error:
+            if error.status == Status.NUMERIC and self._moment_sums is not None:  # The other ranks go on.
+                self._share_moments(self._moment_sums)
+            raise
+        if begins_anew:
             self._expect_neighbours_to_begin_anew()
             self._meet_all_ranks()
             self.begin_anew()
             self.exchange(flushes=True)
+        elif self._moment_sums is not None:
+            self._share_moments(self._moment_sums)
         self.expect_recovery()
+
+    def _register(self) -> None:
+        """Under on_failure=continue only a tensor from before the first death can carry a mean."""
+        super()._register()
+        if self._moment_sums is not None:
+            self._moment_sums.close()
+            self._moment_sums = None
+        if any(gather_json(self._comm, self._moments.are_kept())):
+            sums = as_bfloat16(self._moments.zeros())
+            self._moment_sums = self._comm.tensor("sums of the second moments", sums, codec="identity")
+
+    def _share_moments(self, tensor: Tensor) -> None:
+        if self._moments.are_due(self.steps_since_anew):
+            own, mean = self._moments.sums(), self._moments.zeros()
+            tensor.mix_mean(as_bfloat16(own), out=as_bfloat16(mean))
+            self._moments.fit(own, mean)
 
     def _expect_neighbours_to_begin_anew(self) -> None:
         """Makes the first round of a new count. A neighbour that trains on gets MISMATCH at once, whereas a call of all

@@ -18,6 +18,7 @@ from .._core.errors import Error, Status, refuse
 from .._core.states import NO_STATE, StateDict, copy_of, is_state, json_in, memory
 from . import migrate
 from .notes import Note, Tally
+from .shared_moments import SharedMoments
 from .watches import NonFiniteWatch, SameStepsWatch
 from .weights import ABOUT, Vector, Weights
 
@@ -212,7 +213,14 @@ class LocalSteps(abc.ABC):
         may_begin_anew = self._origin is Origin.TRAINED and self._BEGINS_ANEW_AFTER_LOADS
         is_loaded = self._origin is Origin.LOADED or (may_begin_anew and self._weights.were_loaded(forgets=False))
         about = {"begins_anew": has_changed or is_loaded, "steps": self.steps, "rank": self._comm.rank}
-        return {**state, self.about_key: copy_of(json.dumps({**about, **self._weights.about()}).encode(), room)}
+        about.update(self._about_moments(), **self._weights.about())
+        return {**state, self.about_key: copy_of(json.dumps(about).encode(), room)}
+
+    def _about_moments(self) -> dict[str, Any]:
+        return {}
+
+    def _resume_moments(self, about: Mapping[str, Any]) -> None:  # noqa: B027
+        pass
 
     def load_state_dict(self, state: StateDict, *, with_residuals: bool = True) -> None:
         state = migrate.of_local_steps(state, self)
@@ -232,6 +240,7 @@ class LocalSteps(abc.ABC):
         if not (keeps_residuals or self.is_in_fragments):  # fragments take no other rank's residuals
             for name in saved:
                 tensors[name]._drop_residual()
+        self._resume_moments(about)
         self.accept_weights()
         self._origin = Origin.LOADED if begins_anew else Origin.RESUMED
         self._step_offset = about.get("steps", self.steps_since_anew) - self.steps_since_anew
@@ -258,6 +267,7 @@ class LocalSteps(abc.ABC):
         self._vectors = self._weights.register(self._comm)
         for vector in self._vectors:
             vector.tensor._mix_in_place()
+        self._moments = SharedMoments(self._comm, self._weights.second_moments())
 
     # ---- Inside an exchange ----------------------------------------------------------------------------------------
 

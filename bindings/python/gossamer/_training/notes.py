@@ -23,6 +23,7 @@ class Note(NamedTuple):
     changed: int = 0  #: the program trains other parameters than before
     frozen: int = 0  #: some exchanged parameters have been frozen for a whole period
     nonfinite: int = 0  #: the weights were not finite
+    adam: int = 0  #: the optimiser has second moments to share
     new: int = 0  #: a newcomer that has yet to compare its state with the members'
     idle: int = 0  #: a newcomer that lacks a part of that state, and so contributes nothing
     steps: int = 0  #: with the next field: the Progress of a member under outer steps, for newcomers that follow

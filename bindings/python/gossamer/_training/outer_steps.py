@@ -6,6 +6,9 @@ common model. This file decides when the outer steps begin anew.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 from .._core.communicator import Comm
 from .._core.errors import Error, Status
 from .gossip_steps import GossipSteps
@@ -25,6 +28,7 @@ class OuterSteps(LocalSteps):
 
     def __init__(self, comm: Comm, weights: Weights) -> None:
         self._notes = Notes(comm)
+        self._has_adam = False  # on any rank, by the last notes
         super().__init__(comm, weights)
 
     def flush(self) -> None:
@@ -36,12 +40,36 @@ class OuterSteps(LocalSteps):
 
     def _synchronise(self, flushes: bool) -> None:
         """`OuterMember._synchronise` makes the same calls, within the steps of a group."""
+        self._moments.collect()
         heard = self.exchange(flushes)
         self.share_after(heard)
         if heard.begins_anew:
             self.begin_anew()
             self.exchange(flushes=True)
+        elif not flushes:
+            self.share_moments(waits=not self._is_late)
         self.expect_recovery()
+
+    def share_moments(self, waits: bool) -> None:
+        """Collective, after an outer step. Without `waits` the next call that is due applies the result."""
+        if self._has_adam and self._moments.are_due(self.steps_since_anew):
+            self._moments.post()
+            if waits:
+                self._moments.collect()
+
+    def _about_moments(self) -> dict[str, Any]:
+        return {"has_adam": self._has_adam, "sums_of_moments": self._moments.state()}
+
+    def _resume_moments(self, about: Mapping[str, Any]) -> None:
+        self._has_adam = about.get("has_adam", False)
+        self._moments.load(about.get("sums_of_moments", ()))
+
+    def _mix(self, mine: Note, ends_step: bool) -> Tally:
+        has_trained = self.steps_since_anew > 0 or not mine.flushes  # The program may make its optimiser after us.
+        tally = super()._mix(mine._replace(adam=self._moments.are_kept(may_search=has_trained)), ends_step)
+        if tally.notes.ranks:
+            self._has_adam = tally.notes.adam > 0
+        return tally
 
     def _steps_to_rest(self) -> float:
         return self._every

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from .._core.communicator import Comm
+from .._core.communicator import Comm, Tensor
 from .._core.errors import refuse
 from .._core.states import StateDict
 from .gossip_steps import GossipSteps
+from .shared_moments import as_bfloat16
 from .weights import Weights
+
+_STEPS_BETWEEN_MOMENTS = 4
 
 
 class PairwiseSteps(GossipSteps):
@@ -44,6 +47,22 @@ class PairwiseSteps(GossipSteps):
 
     def _expect_neighbours_to_begin_anew(self) -> None:
         refuse("layers were frozen, unfrozen, replaced or cast: under mixing=pairwise call flush() on all ranks next")
+
+    def _register(self) -> None:
+        super()._register()
+        if self._moment_sums is not None:  # From now on this rank replies.
+            self._moment_sums.pull(as_bfloat16(self._moments.zeros()))
+
+    def _share_moments(self, tensor: Tensor) -> None:
+        """The sums are averaged in pairs, as the weights are."""
+        if self._made % _STEPS_BETWEEN_MOMENTS != 1 or self._comm.size == 1:
+            return
+        own = self._moments.sums()
+        mixed = own[:]
+        if tensor.pull(as_bfloat16(mixed)):
+            self._moments.fit(own, mixed)
+            own = self._moments.sums()
+        tensor.push(as_bfloat16(own))
 
     def _take_mean(self) -> None:
         """The exchange of a flush has taken it. But after a death a rank may have kept loaded weights."""

@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 from .._core.communicator import Comm, Tensor
 from .._core.states import numpy_room
+from .shared_moments import SecondMoments
 
 ABOUT = "about the outer steps"  # a key of states; the other keys are names of tensors
 
@@ -78,6 +79,10 @@ class Weights(abc.ABC):
     @abc.abstractmethod
     def clear_moments(self) -> None:
         """Removes NaN and Inf from the optimiser, if it is known."""
+
+    @abc.abstractmethod
+    def second_moments(self) -> SecondMoments:
+        """Of the registered weights."""
 
     def keep_spare_buffers(self) -> None:  # noqa: B027
         """Under gossip, before each exchange of finite weights."""

@@ -18,6 +18,7 @@ from .._core.states import StateDict, copy_of
 from .._training.local_steps import LocalSteps
 from .._training.outer_steps import outer_steps_for
 from .._training.rules import Rule, has_period
+from .._training.shared_moments import SecondMoments
 from .._training.tensors import Tensors
 from .._training.weights import Weights
 from ._callbacks import broadcast_variables, call_after_all_callbacks, expect_same_steps
@@ -73,6 +74,37 @@ class _Vector:
 
     def _parts(self) -> Iterator[tuple[Any, Any]]:
         return zip(self._weights.trained(), numpy.split(self.values, numpy.cumsum(self._sizes)[:-1]))
+
+
+class _AdamMoments(SecondMoments):
+    """Adam, AdamW, Nadam and Lamb call their second moments velocities."""
+
+    def __init__(self, callback: keras.callbacks.Callback, weights: Sequence[Any]) -> None:
+        self._callback = callback
+        self._weights = weights
+
+    def are_kept(self) -> bool:
+        return hasattr(self._optimiser(), "beta_2") and hasattr(self._optimiser(), "epsilon")
+
+    def sides(self) -> list[tuple[int, int]]:
+        return [_sides(each.shape) for each in self._weights]
+
+    def each(self, *, writes: bool) -> Iterator[tuple[int, Any, float]]:
+        optimiser = self._optimiser()
+        if not (self.are_kept() and hasattr(optimiser, "_velocities")):
+            return
+        velocities = dict(zip(map(id, optimiser._trainable_variables), optimiser._velocities))
+        correction = 1 - optimiser.beta_2 ** int(_values_of(optimiser.iterations))
+        for number, weight in enumerate(self._weights):
+            if (velocity := velocities.get(id(weight))) is not None:
+                values = _values_of(velocity).astype("float64" if velocity.dtype == "float64" else "float32", "C")
+                yield number, values, correction
+                if writes:
+                    velocity.assign(values)
+
+    def _optimiser(self) -> Any:
+        optimiser = self._callback.model.optimizer
+        return getattr(optimiser, "inner_optimizer", optimiser)
 
 
 class _ModelWeights(Weights):
@@ -133,6 +165,9 @@ class _ModelWeights(Weights):
         for variable in self._callback.model.optimizer.variables:
             if not _is_finite(variable):
                 variable.assign(keras.ops.zeros(variable.shape, variable.dtype))
+
+    def second_moments(self) -> _AdamMoments:
+        return _AdamMoments(self._callback, self._registered)
 
     def _share(self, comm: Comm, variables: Sequence[Any], root: int, takes: bool) -> None:
         """Only the variables that differ travel."""

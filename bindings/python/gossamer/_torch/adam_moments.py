@@ -1,0 +1,93 @@
+"""The second moments of PyTorch's Adam, and of the optimisers that keep them under the same name."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
+import torch
+
+from .._checks.replicas import real
+from .._training.shared_moments import SecondMoments
+from .optimisers import Optimisers
+from .selection import Selection, Tensors
+from .vectors import Masters, sides_of
+
+_MOMENTS, _LARGEST_MOMENTS = "exp_avg_sq", "max_exp_avg_sq"  # AMSGrad divides by the latter.
+
+State = Mapping[str, Any]
+Written = dict[str, dict[str, str]]  # For each parameter's name, the types of its moments by their keys.
+
+
+def _is_adam(group: State) -> bool:
+    return "betas" in group and "eps" in group
+
+
+def _are_like(moments: object, parameter: torch.Tensor) -> bool:
+    """Moments of a projection, or of 8 bits, stay each rank's own."""
+    if not isinstance(moments, torch.Tensor):
+        return False
+    values = real(moments)
+    return type(values) is torch.Tensor and values.is_floating_point() and values.shape == real(parameter).shape
+
+
+class AdamMoments(SecondMoments):
+    """masters: has the master weights during each exchange."""
+
+    def __init__(self, optimisers: Optimisers, selection: Selection, masters: Masters) -> None:
+        self._optimisers = optimisers
+        self._selection = selection
+        self._masters = masters
+        self._has_searched = False
+        self.written: Written = {}  #: An island clears it when its replicas have got these moments.
+
+    def find_optimisers(self) -> None:
+        if not (self._has_searched or self._optimisers.named):
+            self._optimisers.find_owners(self._selection.wanted().values())
+            self._has_searched = True
+
+    def are_kept(self) -> bool:
+        return any(_is_adam(group) for optimiser in self._optimisers for group in optimiser.param_groups)
+
+    def sides(self) -> list[tuple[int, int]]:
+        return [sides_of(each, splits_stacks=False)[0] for each in self._selection.parameters.values()]
+
+    def each(self, *, writes: bool) -> Iterator[tuple[int, torch.Tensor, float]]:
+        parameters = self._selection.parameters
+        for number, (name, (state, group)) in enumerate(zip(parameters, self._states(parameters.values()))):
+            if not _are_like(state.get(_MOMENTS), parameters[name]):
+                continue
+            moments = real(state[_MOMENTS])
+            before = moments.clone() if writes and _LARGEST_MOMENTS in state else None
+            values = moments.to("cpu", torch.promote_types(moments.dtype, torch.float32)).contiguous()
+            steps = float(state.get("step", group.get("step", torch.inf)))
+            yield number, values, 1 - float(group["betas"][1]) ** steps
+            if not writes:
+                continue
+            if values.data_ptr() != moments.data_ptr():
+                moments.copy_(values)
+            if before is not None:
+                largest = real(state[_LARGEST_MOMENTS])
+                largest.copy_(torch.where(moments < before, largest / before * moments, largest.maximum(moments)))
+            keys = [key for key in (_MOMENTS, _LARGEST_MOMENTS) if key in state]
+            self.written[name] = {key: str(real(state[key]).dtype).removeprefix("torch.") for key in keys}
+
+    def counterparts(self, written: Written) -> Iterator[torch.Tensor]:
+        """This rank's tensors for those that another replica has written. An optimiser may spread its state over the
+        replicas, so some may be stand-ins."""
+        self.find_optimisers()
+        present: Tensors = self._selection.present()
+        for name, (state, _) in zip(written, self._states(present[name] for name in written)):
+            for key, dtype in written[name].items():
+                yield real(state[key]) if key in state else real(present[name]).to(getattr(torch, dtype), copy=True)
+
+    def _states(self, parameters: Iterable[torch.Tensor]) -> list[tuple[State, State]]:
+        """Each parameter's state and group. They may be empty."""
+        owners = {
+            id(each): (optimiser.state[each], group)
+            for optimiser in self._optimisers
+            for group in filter(_is_adam, optimiser.param_groups)
+            for each in group["params"]
+            if each in optimiser.state
+        }
+        return [owners.get(id(each)) or owners.get(id(self._masters.get(id(each))), ({}, {})) for each in parameters]

@@ -1,0 +1,146 @@
+#include "lib/outer/second_moments.hpp"
+
+#include <algorithm>
+#include <bit>
+#include <cmath>
+#include <numeric>
+#include <vector>
+
+#include "compress/kernels/half.hpp"
+
+namespace gossamer {
+namespace {
+
+// An array's sums begin with these numbers. Then come the columns, and then the rows.
+enum Head : std::uint8_t { kWeight, kHasValues, kLogarithm, kHeadCount };
+
+// A rank has blown up if the ranks' mean is so many times their geometric mean. Its moments would stop all ranks.
+constexpr double kMostSkew = 1e4;
+// A row or column with less than this share of its target has no pattern that is worth scaling.
+constexpr double kLeastShareOfTarget = 1e-12;
+
+bool is_factored(std::size_t rows, std::size_t columns) noexcept {
+  return std::min(rows, columns) > 1;
+}
+
+/// The sums of the columns and then those of the rows, or else the values themselves.
+template <typename Real>
+std::vector<double> marginals_of(const Real* values, std::size_t rows, std::size_t columns) {
+  if (!is_factored(rows, columns)) return {values, values + rows * columns};
+  std::vector<double> sums(columns + rows);
+  for (std::size_t i = 0; i < rows; ++i, values += columns) {
+    for (std::size_t j = 0; j < columns; ++j) sums[j] += static_cast<double>(values[j]);
+    sums[columns + i] = std::reduce(values, values + columns, 0.0);
+  }
+  return sums;
+}
+
+/// Scales the columns and then the rows. An empty row or column gets the product of the targets. No value shrinks by
+/// more than `least_factor`, since the mean of n ranks has at least an nth of each rank's value.
+template <typename Real>
+void scale_matrix(Real* values, std::size_t columns, std::span<const double> now, std::span<const double> target,
+                  double least_factor) {
+  const auto is_empty = [&](std::size_t k) { return now[k] <= kLeastShareOfTarget * target[k]; };
+  const double total = std::reduce(target.begin(), target.begin() + static_cast<std::ptrdiff_t>(columns));
+  if (total <= 0) return;
+  std::vector<double> factors(columns), shares(columns), fillings(columns), row(columns);
+  for (std::size_t j = 0; j < columns; ++j) {
+    shares[j] = target[j] / total;
+    factors[j] = is_empty(j) ? 0 : target[j] / now[j];
+    fillings[j] = is_empty(j) ? shares[j] : 0;
+  }
+  for (std::size_t k = columns; k < now.size(); ++k, values += columns) {
+    const double wanted = target[k];
+    for (std::size_t j = 0; j < columns; ++j)
+      row[j] = static_cast<double>(values[j]) * factors[j] + wanted * fillings[j];
+    if (is_empty(k)) row = shares;
+    const double sum = std::reduce(row.begin(), row.end());
+    const double factor = sum > 0 ? wanted / sum : 0;
+    for (std::size_t j = 0; j < columns; ++j)
+      values[j] = static_cast<Real>(std::max(row[j] * factor, static_cast<double>(values[j]) * least_factor));
+  }
+}
+
+template <typename Work>
+auto with_values(const SecondMoments& moments, Work work) {
+  return moments.dtype == DType::float64 ? work(static_cast<double*>(moments.values))
+                                         : work(static_cast<float*>(moments.values));
+}
+
+std::vector<double> marginals_of(const SecondMoments& moments) {
+  return with_values(moments, [&](auto* values) { return marginals_of(values, moments.rows, moments.columns); });
+}
+
+std::vector<double> widened(std::span<const MomentSum> sums) {
+  std::vector<double> wide(sums.size());
+  std::ranges::transform(sums, wide.begin(), bfloat16_to_float);
+  return wide;
+}
+
+/// The margin keeps the sum over the ranks finite.
+bool are_sound(std::span<const double> marginals) noexcept {
+  return std::ranges::all_of(marginals, [](double each) { return each >= 0 && each < 1e30; });
+}
+
+}  // namespace
+
+std::size_t count_of_sums(std::size_t rows, std::size_t columns) noexcept {
+  return kHeadCount + (is_factored(rows, columns) ? rows + columns : rows * columns);
+}
+
+void take_sums(const SecondMoments& moments, double weight, std::span<MomentSum> sums) {
+  const auto narrowed = [](double each) { return float_to_bfloat16(static_cast<float>(each)); };
+  const std::vector<double> marginals = marginals_of(moments);
+  std::ranges::fill(sums, 0);
+  if (!(weight > 0) || !are_sound(marginals)) return;
+  sums[kWeight] = narrowed(weight);
+  if (const double total = std::reduce(marginals.begin(), marginals.end()); total > 0) {
+    sums[kHasValues] = narrowed(1);
+    sums[kLogarithm] = narrowed(std::log2(total / weight));
+  }
+  std::ranges::transform(marginals, sums.begin() + kHeadCount, narrowed);
+}
+
+void fit_to_sums(const SecondMoments& moments, std::span<const MomentSum> own, std::span<const MomentSum> all,
+                 int ranks) {
+  if (std::ranges::equal(own, all)) return;
+  const std::vector<double> mine = widened(own), theirs = widened(all);
+  if (!(mine[kWeight] > 0 && theirs[kWeight] > 0 && theirs[kHasValues] > 0)) return;
+  const double mean = std::reduce(theirs.begin() + kHeadCount, theirs.end()) / theirs[kWeight];
+  if (!(mean <= kMostSkew * std::exp2(theirs[kLogarithm] / theirs[kHasValues]))) return;
+  const std::vector<double> now = marginals_of(moments);
+  if (!are_sound(now)) return;
+
+  std::vector<double> target(now.size());
+  for (std::size_t k = 0; k < now.size(); ++k) {
+    const double then = mine[kHeadCount + k];
+    const double pooled = std::max(theirs[kHeadCount + k] * mine[kWeight] / theirs[kWeight], then / ranks);
+    // What has come since then stays. What has faded since then has faded from the pooled sum, too.
+    target[k] = now[k] >= then ? pooled + (now[k] - then) : pooled * now[k] / then;
+  }
+  with_values(moments, [&]<typename Real>(Real* values) {
+    if (is_factored(moments.rows, moments.columns)) {
+      scale_matrix(values, moments.columns, now, target, 1.0 / ranks);
+    } else {
+      std::ranges::transform(target, values, [](double each) { return static_cast<Real>(each); });
+    }
+  });
+}
+
+bool are_moments_due(const GossipChoice& schedule, std::uint64_t steps) noexcept {
+  // The moments are means over the steps so far, or over the last thousand. So they change ever more slowly.
+  const auto epoch_of = [](std::uint64_t step) {
+    const std::uint64_t gap = std::clamp<std::uint64_t>(std::bit_floor(step) / 8, 1, 64);
+    return step - step % gap;
+  };
+  if (steps > schedule.every_from) {
+    // Under late= the link is free once the last exchange has ended.
+    if (steps <= schedule.every_from + schedule.late) return false;
+    steps -= schedule.late;
+    if ((steps - schedule.every_from) % schedule.every != 0) return false;
+  }
+  const std::uint64_t gap = steps > schedule.every_from ? schedule.every : 1;
+  return steps > 0 && epoch_of(steps) != epoch_of(steps - gap);
+}
+
+}  // namespace gossamer

@@ -68,6 +68,7 @@ class LocalNode {
   void leave();
   /// Like leave(), as soon as the vote has ended in which this node takes part. Later votes do not need this node.
   void leave_in_order() noexcept { is_leaving_ = true; }
+  [[nodiscard]] bool has_left(NodeId other) const { return have_left_.contains(other); }
   [[nodiscard]] bool is_about_to_leave() const noexcept { return is_leaving_ && !has_left_; }
 
  private:

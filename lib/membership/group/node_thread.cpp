@@ -39,7 +39,10 @@ class ViewBootstrap final : public Bootstrap {
       expect_view();
       return std::ranges::all_of(view_.members, [&](NodeId member) {
         missing = member;
-        return node.member().gathered(member, part) != nullptr;
+        if (node.member().gathered(member, part) != nullptr) return true;
+        // Before its first step this member does not miss those who have left.
+        if (node.has_left(member)) fail(Status::peer, node.member().name_of(member), " has left");
+        return false;
       });
     };
     for (double left = seconds; left > 0 && !thread_.wait(std::min(left, 1.0), is_complete); left -= 1) {

@@ -8,6 +8,8 @@ static void check(goss_status status) {
   if (status != GOSS_OK) MPI_Abort(MPI_COMM_WORLD, 1);
 }
 
+static float second_moments[60 * 64 + 256];
+
 static void take_optimiser_step(float* model) {
   for (int i = 0; i < size; ++i) model[i] += 0.1F * (2 * (float)rank - model[i]);
 }

@@ -7,7 +7,7 @@ program outer_steps
   integer, parameter :: steps = 900
   type(goss_comm) :: comm
   type(goss_tensor) :: tensor
-  real :: model(4096) = 0
+  real :: model(4096) = 0, second_moments(4096) = 1
   integer :: step
   call MPI_Init()
   EXAMPLE

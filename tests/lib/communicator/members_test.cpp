@@ -129,15 +129,16 @@ TEST_CASE("a departure breaks no call of a slower member that the leaver has fin
 }
 
 TEST_CASE("survivors regroup before the first step, and hear whether one of them has begun") {
-  for (const bool one_begins : {false, true}) {
+  for (const auto& [one_begins, pause] : {std::pair(false, 0), {true, 0}, {false, 300}, {true, 300}}) {
     const std::string config = shrinking("codec=identity");
     ThreadGroup group(4);
     std::latch have_registered(4);
-    run_ranks(4, [&](int rank) {
+    run_ranks(4, [&, one_begins = one_begins, pause = pause](int rank) {
       const CommHandle comm = make_comm(group, rank, config);
       const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "");
       have_registered.arrive_and_wait();
-      if (rank == 0) return;
+      // After a pause the others have made a view with rank 0, and wait for it there.
+      if (rank == 0) return std::this_thread::sleep_for(std::chrono::milliseconds(pause));
       int has_begun = -1;
       if (rank != 3 || !one_begins) {
         ok(goss_comm_regroup(comm.get(), &has_begun), "goss_comm_regroup");

@@ -167,14 +167,14 @@ TEST_CASE(
   CHECK(ledger.missing(sum_of_starts(kRanks, kCount)) < 1e-3);
 }
 
-TEST_CASE("a slow rank does not slow the others down") {
+TEST_CASE("under staleness=none a slow rank does not slow the others down") {
   constexpr int kRanks = 8;
   constexpr int kSteps = 100;
   ThreadGroup group(kRanks);
   std::atomic<int> finished{0};
   std::atomic<int> slow_steps{0};
   run_ranks(kRanks, [&](int rank) {
-    const CommHandle comm = make_comm(group, rank, "transport=inproc topology=exponential");
+    const CommHandle comm = make_comm(group, rank, "transport=inproc topology=exponential staleness=none");
     const TensorHandle tensor = make_tensor(comm.get(), "w", {1000}, "identity");
     std::vector<float> model(1000, static_cast<float>(rank));
     if (rank == 0) {

@@ -322,6 +322,20 @@ class OuterSteps(Case):
         self.expect_same(model)
         numpy.testing.assert_allclose(flat(model), flat(alone), atol=1e-6)
 
+    def test_ranks_share_adams_second_moments_and_go_on_from_them(self):
+        def of_last_bias(callbacks, steps):
+            model = network(0)
+            model.compile(keras.optimizers.Adam(0.0), "mse", jit_compile=False)
+            fit(model, callbacks, count=80, steps_per_epoch=steps)
+            return keras.ops.convert_to_numpy(model.optimizer.variables[-1]).copy()
+
+        outer = Outer("every=4")
+        self.addCleanup(outer.state.close)
+        fourth, fifth = of_last_bias([], 4), of_last_bias([], 5)
+        wanted = fifth + 0.999 * (WORLD.allreduce(fourth.copy(), "mean") - fourth)
+        self.assertFalse(numpy.allclose(wanted, fifth, rtol=0.02, atol=0))
+        numpy.testing.assert_allclose(of_last_bias([outer], 5), wanted, rtol=0.02)
+
     def test_int4_learns_and_ends_with_the_same_model(self):
         model, outer = self.plain("every=5 codec=int4", has_input=False)
         losses = fit(model, [outer, MeanMetrics(outer.state.comm)], epochs=16)["loss"]

@@ -5,6 +5,7 @@
 #include "lib/checkpoint/parsed_spec.hpp"
 #include "lib/checkpoint/save.hpp"
 #include "lib/outer/fragments.hpp"
+#include "lib/tensor/mixing_graph.hpp"
 
 namespace gossamer {
 namespace {
@@ -48,6 +49,7 @@ class StateLoader {
 
   [[nodiscard]] bool has_same_neighbours() const;
   [[nodiscard]] const Array* array_for(const Memory& memory, bool has_neighbours) const;
+  void take_graph();
   void expect_fitting_gossip();
   [[nodiscard]] GossipState gossip_for_arrays(bool has_neighbours) const;
   void take_gossip();
@@ -209,6 +211,20 @@ const Array* StateLoader::array_for(const Memory& memory, bool has_neighbours) c
   return has_neighbours && has_same_codec_ && has_same_options ? array : nullptr;
 }
 
+/// Changes between the graph of the configuration and eager_graph_of(), if only the other is that of the state.
+void StateLoader::take_graph() {
+  if (mixed_.mixer() == nullptr || name_in(saved_.mixing) != name_in(team_.gossip.mixing) || has_same_neighbours())
+    return;
+  const std::shared_ptr<const Topology> present = mixed_.plan().kept_graph();
+  const std::shared_ptr<const Topology> other = present ? nullptr : eager_graph_of(mixed_.plan());
+  mixed_.plan().keep_graph(other);
+  const bool fits = has_same_neighbours();
+  mixed_.plan().keep_graph(present);
+  if (!fits) return;
+  mixed_.keep_graph(other);
+  mixed_.prepare_gossip();
+}
+
 /// Leaves the tensor with gossip.
 void StateLoader::expect_fitting_gossip() {
   mixed_.prepare_gossip();
@@ -216,6 +232,7 @@ void StateLoader::expect_fitting_gossip() {
     fail(Status::mismatch, "the saved state of '", tensor_.name(), "' has outer steps of its own, or of a model of ",
          "other tensors: load it with the granularity= and the tensors with which it was saved");
   }
+  take_graph();
   const GossipChoice& choice = team_.gossip;
   const bool has_same_turns = saved_.fragments == choice.fragments && (saved_.is_late != 0) == (choice.late > 0);
   if (!has_same_turns && name_in(saved_.mixing) == name_in(choice.mixing) &&
@@ -359,6 +376,7 @@ void reset_state(Tensor& tensor) {
   if (tensor.mailbox() != nullptr) tensor.mailbox()->restore({});
   part.mixed->set_outer(tensor.team().gossip.outer);
   part.mixed->forget_gossip();
+  part.mixed->keep_graph(nullptr);
 }
 
 }  // namespace gossamer

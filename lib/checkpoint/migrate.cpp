@@ -179,6 +179,7 @@ class Migration {
   [[nodiscard]] std::vector<Piece> pieces(const std::optional<OuterRule>& rule) const;
   [[nodiscard]] bool add_common_parts(const std::optional<OuterRule>& rule, std::span<const Piece> fragments);
   void add_numbers(std::string name, ElementRange elements, std::size_t count);
+  bool keep_former_graph();
   void add_method(Graph graph);
   [[nodiscard]] std::vector<Memory> isotropic_memory(const std::optional<OuterRule>& rule) const;
   [[nodiscard]] bool add_fragments(std::span<const Piece> fragments, const std::vector<Memory>& isotropic,
@@ -351,6 +352,16 @@ bool Migration::has_other_defaults() const {
   return is_by_purpose("topology") || is_by_purpose("weights") || !config.mix_graph.empty();
 }
 
+/// A method with a memory goes on along the former graph. Returns false if the graph is another than it was.
+bool Migration::keep_former_graph() {
+  if (mixed_.mixer() == nullptr || !has_other_defaults()) return true;
+  std::shared_ptr<const Topology> former = eager_graph_of(mixed_.plan());
+  if (!former || mixed_.mixer()->state().empty() || state_.ranks != team_.size) return false;
+  mixed_.keep_graph(std::move(former));
+  mixed_.prepare_gossip();
+  return true;
+}
+
 /// GOSSTSR3 names its outer step only in the hash of the graph.
 bool Migration::has_outer(std::string_view outer) const {
   if (has_origin()) return origin_.outer == outer_hash(outer) || origin_.outer == ~outer_hash(outer);
@@ -377,8 +388,9 @@ Migration::Graph Migration::graph_under(std::string_view outer, std::string_view
     return header_.gossip == between_ranks || placement <= 1 ? Graph::same : Graph::other;
   }
   if (hosts == nullptr) return header_.gossip == between_ranks ? Graph::same : Graph::other;
-  const std::string_view spec = hosts->hosts().spec();
-  std::uint64_t hash = hash_on(between_ranks ^ hosts->hosts().fingerprint(), spec.substr(0, spec.find(":chords=")));
+  const Topology& of_hosts = mixing_graph_of(plan).topology;
+  const std::string_view spec = of_hosts.spec();
+  std::uint64_t hash = hash_on(between_ranks ^ of_hosts.fingerprint(), spec.substr(0, spec.find(":chords=")));
   hash = hash_on(hash, hosts->partners());
   const auto is_saved = [&](std::uint64_t wide) {
     return header_.gossip == static_cast<std::uint32_t>(wide ^ wide >> 32);
@@ -402,6 +414,7 @@ void Migration::add_gossip_memory() {
   tensor_.wait_for_exchange();
   mixed_.prepare_gossip();
   if (mixed_.gossip() == nullptr) refuse_configuration();
+  const bool has_former_graph = keep_former_graph();
   // every= alone used to mean gossip on a ring, whose memory is of no use to outer steps.
   const bool may_be_of_ring =
       !choice.between_neighbours && !team_.config.names("mixing") && !team_.config.names("purpose");
@@ -418,9 +431,8 @@ void Migration::add_gossip_memory() {
   if (may_be_of_neighbours && may_be_of_ring) return;
   if (may_be_of_neighbours && rule && state_.ranks == team_.size) refuse_configuration();
   state_.outer = hashed_outer_ = *outer;
-  const Graph graph = mixed_.mixer() != nullptr && has_other_defaults()
-                          ? Graph::other
-                          : graph_under(*outer, choice.mixing, team_.topology->fingerprint());
+  const Graph graph =
+      has_former_graph ? graph_under(*outer, choice.mixing, team_.topology->fingerprint()) : Graph::other;
   const std::vector<Piece> fragments = pieces(rule);
   if (!add_common_parts(rule, fragments) && graph == Graph::other) return;
   state_.mixed = mixed_.shape().count();

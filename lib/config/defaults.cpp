@@ -87,7 +87,15 @@ class DefaultsChoice {
     if (may_change && may_push && name("topology").empty()) {
       result_.mix_graph = kChangingGraph;
     } else {
-      add("topology", method == "moshpit" ? "matching" : may_change ? kChangingGraph : kFixedGraph);
+      const bool only_mixes_follow = name("topology").empty() && name("purpose") != "gossip" && !may_change &&
+                                     is_one_of(name("on_failure"), {"", "fail"}) &&
+                                     !is_one_of(method, {"average", "pairwise", "moshpit", "mean"});
+      if (only_mixes_follow) {
+        result_.mix_graph = kFixedGraph;
+        result_.mixes = true;
+      } else {
+        add("topology", method == "moshpit" ? "matching" : may_change ? kChangingGraph : kFixedGraph);
+      }
       // Momentum diverges under weights with a negative eigenvalue. These graphs bring weights without one.
       const bool has_own_weights =
           is_one_of(name("topology"), {kChangingGraph, "base", "moshpit", "matching", "equitopo", "complete", "file"});

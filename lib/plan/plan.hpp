@@ -166,6 +166,9 @@ class Plan {
   /// The Tag::id_of() the name.
   [[nodiscard]] std::uint32_t id() const noexcept { return id_; }
   [[nodiscard]] const Shape& shape() const noexcept { return shape_; }
+  /// Null, unless gossip goes on along the graph of a loaded state. See eager_graph_of().
+  [[nodiscard]] const std::shared_ptr<const Topology>& kept_graph() const noexcept { return kept_graph_; }
+  void keep_graph(std::shared_ptr<const Topology> graph) noexcept { kept_graph_ = std::move(graph); }
   [[nodiscard]] const Matrices& matrices() const noexcept { return matrices_; }
   [[nodiscard]] const std::shared_ptr<HostBoard>& board() const noexcept { return board_; }
   /// Null unless the tensor is sharded.
@@ -219,6 +222,7 @@ class Plan {
   std::uint32_t id_;
   Shape shape_;
   Matrices matrices_;
+  std::shared_ptr<const Topology> kept_graph_;
   std::size_t bytes_;
   std::shared_ptr<HostBoard> board_;
   std::uint32_t layout_;

@@ -90,7 +90,8 @@ std::uint32_t Gossip::fingerprint() const {
   const GossipChoice& choice = team.gossip;
   const std::uint64_t parts[] = {fnv1a(choice.mixing.data(), choice.mixing.size()),
                                  fnv1a(choice.outer.data(), choice.outer.size()), team.graph_of_ranks().fingerprint(),
-                                 static_cast<std::uint64_t>(team.size), team.config.survives ? 1U : 0U};
+                                 static_cast<std::uint64_t>(team.size),
+                                 (team.config.survives ? 1U : 0U) + (plan_.kept_graph() ? 2U : 0U)};
   return static_cast<std::uint32_t>(fnv1a(reinterpret_cast<const char*>(parts), sizeof parts));
 }
 
@@ -104,6 +105,7 @@ std::uint64_t Gossip::graph() const {
     text += sentence(' ', vertices.fingerprint(), ' ', vertices.fingerprint() == 0 ? vertices.spec() : "");
     const bool has_fixed_sums = find_gossip_method(team.gossip.mixing).graph.constant && !team.config.survives;
     if (has_fixed_sums) text += sentence(' ', team.config.weights);
+    if (plan_.kept_graph()) text += " kept";
   }
   const std::span<const int> order = depends_on_positions() ? team.graph_of_ranks().order() : std::span<const int>();
   return fnv1a(reinterpret_cast<const char*>(order.data()), order.size_bytes(), fnv1a(text.data(), text.size()));

@@ -28,8 +28,14 @@ struct MixingGraph {
 
 inline MixingGraph mixing_graph_of(const Plan& plan) {
   const HostMixing* const hosts = plan.host_mixing();
-  if (hosts == nullptr) return {plan.team().graph_of_ranks(), plan.team().rank};
-  return {hosts->hosts(), hosts->host(), hosts->partners(), hosts->partners().empty()};
+  const Topology* const kept = plan.kept_graph().get();
+  if (hosts == nullptr) return {kept != nullptr ? *kept : plan.team().graph_of_ranks(), plan.team().rank};
+  return {kept != nullptr ? *kept : hosts->hosts(), hosts->host(), hosts->partners(), hosts->partners().empty()};
 }
+
+/// The ring, or the named graph, under weights=auto. A method's memory holds only on the graph that has made it, so a
+/// loaded run keeps this graph if the configuration leaves the weights to their default. Null if the configuration
+/// rules otherwise, or if the neighbours may not be connected. All ranks get the same answer.
+[[nodiscard]] std::shared_ptr<const Topology> eager_graph_of(const Plan& plan);
 
 }  // namespace gossamer

@@ -85,6 +85,12 @@ class Tensor {
     if (outer != outer_) forget_gossip();
     outer_ = outer;
   }
+  /// Lets gossip follow this graph, or with null that of the configuration. Forgets the gossip if the graph changes.
+  void keep_graph(std::shared_ptr<const Topology> graph) {
+    if ((graph == nullptr) == (plan_.kept_graph() == nullptr)) return;
+    forget_gossip();
+    plan_.keep_graph(std::move(graph));
+  }
   /// Says that a load or a reset is about to move the tensor to this round.
   void expect_round(std::uint64_t round) noexcept { rounds_.are_compared &= round == plan_.progress().rounds; }
 

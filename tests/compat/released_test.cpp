@@ -84,7 +84,10 @@ void name_former_defaults(const fs::path& folder, ReleasedCase& each) {
       folder.filename() == "947d338" && at != std::string::npos)
     each.config.insert(at + std::strlen("outer=adaptive"), ":blend=off");
   static const std::regex with_estimates("mixing=(choco|dcd|ecd|deepsqueeze|powergossip)");
-  if (each.states.front().front() != std::byte{'G'} && !std::regex_search(each.config, with_estimates)) return;
+  // Released states with estimates of the neighbours keep their graph by themselves, unless ranks may fail.
+  const bool is_released = each.states.front().front() == std::byte{'G'};
+  const bool survives = each.config.find("on_failure=continue") != std::string::npos;
+  if (std::regex_search(each.config, with_estimates) ? is_released && !survives : !is_released) return;
   for (const std::string word : {"mixing=average", "topology=ring", "weights=auto", "outer=none"}) {
     if (each.config.find(word.substr(0, word.find('=') + 1)) == std::string::npos) each.config += " " + word;
   }
@@ -132,6 +135,11 @@ TEST_CASE("states of every released version arrive whole, and go on where they s
       const std::vector<std::vector<float>> now = run_released(each);
       if (!flattened_low_rank(each)) expect_to_follow(each, now);
       const std::vector<std::vector<std::byte>> again = saved_again(each);
+      if (each.call == "mix" && each.config.find("mixing=choco") != std::string::npos) {
+        ReleasedCase twice = each;
+        twice.states = again;
+        CHECK(run_released(twice) == now);
+      }
       for (std::size_t rank = 0; rank < again.size(); ++rank) {
         if (each.states[rank][0] == std::byte{'G'}) {
           expect_whole(each.states[rank], OpenedState(again[rank]));

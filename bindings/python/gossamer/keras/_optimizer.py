@@ -89,6 +89,8 @@ def optimizers_of(model: Any) -> dict[str, Any]:
     """By attribute. A model with a `train_step` of its own may have several, also in a list or a dictionary."""
     found = {}
     for name, value in sorted(vars(model).items()):
+        if name.startswith("_self_"):  # TensorFlow lists all attributes there once more.
+            continue
         if isinstance(value, (Mapping, list, tuple)):
             items = value.items() if isinstance(value, Mapping) else enumerate(value)
             found.update({f"{name}[{key!r}]": each for key, each in items})

@@ -148,6 +148,8 @@ GossipOutcome train(const GossipRecipe& recipe, const Digits& digits) {
     config += recipe.mixing.substr(kPush.size());
   } else if (recipe.mixing != kAllReduce && recipe.mixing != kAlone) {
     config += " mixing=" + recipe.mixing;
+    // Lazy weights are for momentum, which this training does not have.
+    if (!recipe.mixing.starts_with("mean")) config += " weights=auto";
   }
   test::run_ranks(kGossipRanks, [&](int rank) {
     const auto r = static_cast<std::size_t>(rank);

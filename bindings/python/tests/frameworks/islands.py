@@ -26,7 +26,8 @@ REPLICAS = init_device_mesh("cpu", (2, 2, 1), mesh_dim_names=("islands", "replic
 UNEQUAL = [dist.new_group(ranks) for ranks in ([0, 1, 2], [3])][RANK // 3]
 ISLANDS = {"FSDP2": [[0, 1], [2, 3]], "DDP": [[0, 1], [2, 3]], "hybrid": [[0, 1], [2, 3]], "unequal": [[0, 1, 2], [3]]}
 EVERY = 3
-PLAIN = f"every={EVERY} outer=none node=off"
+PLAIN = f"every={EVERY} outer=none codec=identity node=off"
+NESTEROV = f"every={EVERY} outer=nesterov codec=identity"
 
 
 def tearDownModule():
@@ -183,7 +184,7 @@ class Islands(unittest.TestCase):
     def test_resume_from_a_distributed_checkpoint(self):
         for way in "FSDP2", "DDP", "hybrid":
             folder = everybodys(tempfile.mkdtemp() if RANK == 0 else None)[0]
-            config = f"every={EVERY} outer=nesterov node=off"
+            config = f"{NESTEROV} node=off"
             with Training(way, config) as training:
                 training.train(7)
                 dcp.save({"model": training.net, "outer": training.outer}, checkpoint_id=folder)
@@ -199,7 +200,7 @@ class Islands(unittest.TestCase):
     def test_a_distributed_checkpoint_has_all_moments_of_the_first_island(self):
         for way in "FSDP2", "DDP", "hybrid":
             folder = everybodys(tempfile.mkdtemp() if RANK == 0 else None)[0]
-            config = f"every={EVERY} outer=nesterov node=off"
+            config = f"{NESTEROV} node=off"
             with Training(way, config, optimiser=adamw) as training:
                 training.train(7)
                 training.use_checkpoint(dcp.save, folder)
@@ -244,7 +245,7 @@ class Islands(unittest.TestCase):
     def test_a_job_that_has_lost_an_island_resumes(self):
         folder = everybodys(tempfile.mkdtemp() if RANK == 0 else None)[0]
         mesh = init_device_mesh("cpu", (1, 4), mesh_dim_names=("islands", "gpus"))
-        config = f"every={EVERY} outer=nesterov node=off"
+        config = f"{NESTEROV} node=off"
         with Training("DDP", config) as training:
             saved = training.train(7)
             dcp.save({"model": training.net, "outer": training.outer}, checkpoint_id=folder)
@@ -267,7 +268,7 @@ class Islands(unittest.TestCase):
             outer.flush()
             return torch.cat([each.detach().flatten() for each in net.parameters()])
 
-        folder, config = everybodys(tempfile.mkdtemp() if RANK == 0 else None)[0], "every=3 outer=nesterov fragments=3"
+        folder, config = everybodys(tempfile.mkdtemp() if RANK == 0 else None)[0], f"{NESTEROV} fragments=3"
         with self.assertWarns(RuntimeWarning), Outer(net := Net(0), config) as outer:  # The ranks have the same data.
             train(outer, net, 7)
             dcp.save({"model": net, "outer": outer}, checkpoint_id=folder)
@@ -280,7 +281,7 @@ class Islands(unittest.TestCase):
 
     def test_follow_a_load_and_heal_an_island(self):
         for way in "FSDP2", "DDP":
-            with self.subTest(way), Training(way, f"every={EVERY} outer=nesterov") as training:
+            with self.subTest(way), Training(way, NESTEROV) as training:
                 start, state = training.train(0), copy.deepcopy(training.net.state_dict())
                 training.train(4)
                 training.net.load_state_dict(state)

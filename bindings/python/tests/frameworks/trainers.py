@@ -39,7 +39,7 @@ FOLDER = [tempfile.mkdtemp() if RANK == 0 else None]
 dist.broadcast_object_list(FOLDER)
 FOLDERS = (Path(FOLDER[0], str(number)) for number in itertools.count())
 EVERY, ACCUMULATED, FLUSH_EVERY, STEPS, MOMENTUM, RATE = 3, 2, 7, 17, 0.5, 0.1
-CONFIG = f"every={EVERY} outer=nesterov:rate=1,momentum={MOMENTUM}"
+CONFIG = f"every={EVERY} codec=identity outer=nesterov:rate=1,momentum={MOMENTUM}"
 QUIET = {"use_cpu": True, "report_to": "none", "disable_tqdm": True, "logging_strategy": "no"}
 
 

@@ -714,7 +714,7 @@ class Lightning(Case):
             def on_train_batch_end(self, *_):
                 self.net.layers[0].weight.data.clamp_(-0.05, 0.05)
 
-        for config in CONFIG, f"{CONFIG} fragments=2 late=1", "every=3 mixing=average":
+        for config in CONFIG, f"{CONFIG} fragments=2 late=1", f"{CONFIG} mixing=average":
             options = {"max_steps": STEPS, "val_check_interval": EVERY, "default_root_dir": next(FOLDERS)}
             trainer = self.trainer(gossamer.lightning.Outer(config), num_sanity_val_steps=0, **options)
             with warnings_of_gossamer() as said:

@@ -4,6 +4,7 @@ hand, without Gossamer. Transformers downloads sentence-transformers/all-MiniLM-
 import contextlib
 import copy
 import dataclasses
+import functools
 import itertools
 import os
 import random
@@ -770,9 +771,10 @@ class Lightning(Case):
         self.assertEqual(said, [])
         for module in validated, resumed:
             self.assertLess(float((head(module) - head(whole)).abs().max()), 1e-7)
+        older = functools.partial(lightning.pytorch.callbacks.StochasticWeightAveraging, RATE)
         with warnings_of_gossamer() as said:
-            older = trainer(lambda: lightning.pytorch.callbacks.StochasticWeightAveraging(RATE))
-            older.fit(Module(), batches, ckpt_path=folder / "epoch=0.ckpt")
+            trainer(older).fit(Module(), batches)
+            trainer(older).fit(Module(), batches, ckpt_path=folder / "epoch=0.ckpt")
         if RANK == 0:
             self.assertTrue(any("Take WeightAveraging" in each for each in said), said)
 

@@ -105,7 +105,7 @@ bool TopKSelector::choose_sums(std::span<const float> values, std::span<const fl
   const Bracket bracket = sample(values, k, added);
   const std::uint32_t above = std::max(bracket.low, 1U) - 1;
   const std::size_t most = std::min(k + bracket.expected * 3 / 2, values.size());
-  chosen.reserve(most + kBlock + kernels::kStoreSlack);
+  chosen.reserve(most + std::min(kBlock, values.size()) + kernels::kStoreSlack);
   const Sums sums{values, added, 0};
   if (!pick_in_pieces(sums, above, most, chosen) && !pick(sums, above, most, chosen)) return false;
   if (chosen.size() <= k) return chosen.size() == k || above == 0;

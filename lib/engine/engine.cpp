@@ -29,7 +29,11 @@ constexpr int kSleepMillisecondsOfHolds = 100;  // Each waking takes the core fr
 constexpr int kSleepMillisecondsBeforeHook = 1;
 constexpr auto kSleepBetweenPolls = std::chrono::microseconds(20);  // It applies while a handler must poll.
 
+// A check walks all waits several times. With thousands of waits the checks are rarer, or they would leave no time for
+// the calls.
 constexpr auto kCheckInterval = std::chrono::milliseconds(5);
+constexpr auto kCheckIntervalOfWait = std::chrono::microseconds(5);
+constexpr auto kMaxCheckInterval = std::chrono::milliseconds(200);
 // The control connections may take so long to say why a connection was lost.
 constexpr auto kDoubtInterval = std::chrono::milliseconds(500);
 // The last messages of a rank that has said farewell may take so long.
@@ -565,8 +569,10 @@ void Engine::progress_loop() {
 // ---- Failures ------------------------------------------------------------------------------------------------------
 
 void Engine::check_peers(Clock::time_point now) {
-  if (now - last_check_ < kCheckInterval) return;
-  last_check_ = now;
+  if (now < next_check_) return;
+  Clock::duration interval{};
+  for (const Wait* wait = waiting_; wait != nullptr; wait = wait->next_) interval += kCheckIntervalOfWait;
+  next_check_ = now + std::clamp<Clock::duration>(interval, kCheckInterval, kMaxCheckInterval);
   timeouts_.on_driven(now);
   schedule_.check(now, std::exchange(silent_, true));
   if (detector_ != nullptr) read_detector();

@@ -327,8 +327,8 @@ class Engine {
   std::size_t parallel_tasks_ = 0;
   bool halted_ = false;             // The endpoint has halted, since the communicator has failed.
   bool sends_may_wait_ = false;     // A send has been allowed to wait for the end of this turn.
-  bool silent_ = true;              // No message has moved since last_check_.
-  Clock::time_point last_check_{};  // check_peers() last did its work then.
+  bool silent_ = true;              // No message has moved since the last check.
+  Clock::time_point next_check_{};  // check_peers() does nothing before then.
   std::vector<std::pair<int, Clock::time_point>> lost_peers_;  // These peers have been in doubt since then.
   Timeouts timeouts_;
   LongWait long_wait_{options_.log, options_.call_timeout_seconds};

@@ -34,15 +34,16 @@ bool Schedule::may_copy(std::size_t bytes) const noexcept {
 Schedule::Beginning Schedule::Part::begin(Messages messages, const Call& call, Flight& first) {
   Schedule& schedule = engine_.schedule();
   if (state_ == State::under_way) schedule.finish(*this);
-  state_ = State::waiting;
+  state_ = State::idle;
   bytes_ = static_cast<std::uint32_t>(std::min<std::size_t>(messages.bytes, kLongestMessage));
   messages_ = static_cast<std::uint32_t>(messages.count);
-  call_ = &call;
   if (schedule.waiting_.empty() && schedule.under_way_ < schedule.limit_) {
     schedule.begin(*this);
   } else {
     since_ = Clock::now();
-    schedule.waiting_.push_back(this);
+    const std::tuple order(-std::int64_t{call.urgency.priority}, call.urgency.number, schedule.arrivals_++);
+    place_ = schedule.waiting_.emplace(order, this).first;
+    state_ = State::waiting;
     schedule.begin_most_urgent(schedule.limit_);
   }
   return {*this, first, call};
@@ -52,14 +53,13 @@ void Schedule::Beginning::await_resume() {
   if (std::exchange(part_.wait_, nullptr) != nullptr) arrival_.await_resume();
   if (part_.state_ != Part::State::waiting) return;
   Schedule& schedule = part_.engine_.schedule();
-  std::erase(schedule.waiting_, &part_);
   schedule.begin(part_);
 }
 
 void Schedule::Part::end() noexcept {
   if (state_ == State::idle) return;
   Schedule& schedule = engine_.schedule();
-  if (state_ == State::waiting) std::erase(schedule.waiting_, this);
+  if (state_ == State::waiting) schedule.waiting_.erase(place_);
   if (state_ == State::under_way) schedule.finish(*this);
   state_ = State::idle;
   wait_ = nullptr;
@@ -67,6 +67,7 @@ void Schedule::Part::end() noexcept {
 }
 
 void Schedule::begin(Part& part) noexcept {
+  if (part.state_ == Part::State::waiting) waiting_.erase(part.place_);
   under_way_ += part.bytes_;
   part.since_ = Clock::now();
   part.state_ = Part::State::under_way;
@@ -83,24 +84,14 @@ void Schedule::finish(const Part& part) noexcept {
 }
 
 void Schedule::begin_most_urgent(std::uint32_t bytes_under_way) noexcept {
-  const auto order = [](const Part* part) {
-    const Urgency& urgency = part->call_->urgency;
-    return std::tuple(-std::int64_t{urgency.priority}, urgency.number);
-  };
-  while (!waiting_.empty() && under_way_ < bytes_under_way) {
-    const auto next = std::ranges::min_element(waiting_, {}, order);
-    Part& part = **next;
-    waiting_.erase(next);
-    begin(part);
-  }
+  while (!waiting_.empty() && under_way_ < bytes_under_way) begin(*waiting_.begin()->second);
 }
 
 void Schedule::check(Clock::time_point now, bool silent) noexcept {
   if (!silent || waiting_.empty()) last_message_ = now;
-  while (!waiting_.empty() && now - waiting_.front()->since_ > patience_) {
-    Part& part = *waiting_.front();
-    waiting_.erase(waiting_.begin());
-    begin(part);
+  for (auto next = waiting_.begin(); next != waiting_.end();) {
+    Part& part = *next++->second;
+    if (now - part.since_ > patience_) begin(part);
   }
   if (now - last_message_ < kSilence) return;
   last_message_ = now;

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstddef>
-#include <vector>
+#include <map>
+#include <memory_resource>
+#include <tuple>
 
 #include "base/sum_limits.hpp"
 #include "lib/engine/flight.hpp"
@@ -23,6 +25,9 @@ namespace gossamer {
 class Schedule {
  public:
   class Beginning;
+  class Part;
+  /// The most urgent part is the first. Among equals the last number, which counts the parts, keeps their order.
+  using Waiting = std::pmr::map<std::tuple<std::int64_t, std::uint32_t, std::uint64_t>, Part*>;
 
   /// A part's messages that wait for each other.
   struct Messages {
@@ -51,9 +56,9 @@ class Schedule {
     State state_ = State::idle;
     std::uint32_t bytes_ = 0;     // of a message
     std::uint32_t messages_ = 1;  // that wait for each other
-    const Call* call_ = nullptr;
-    Wait* wait_ = nullptr;     // of the coroutine that is to begin the part
-    Clock::time_point since_;  // when its present state began
+    Waiting::iterator place_{};   // while it waits
+    Wait* wait_ = nullptr;        // of the coroutine that is to begin the part
+    Clock::time_point since_;     // when its present state began
   };
 
   /// What begin() returns.
@@ -99,7 +104,9 @@ class Schedule {
   void begin_most_urgent(std::uint32_t bytes_under_way) noexcept;
 
   Clock::duration patience_;
-  std::vector<Part*> waiting_;   // in the order in which they came
+  std::pmr::unsynchronized_pool_resource nodes_;  // Calls allocate nothing once this pool has grown.
+  Waiting waiting_{&nodes_};
+  std::uint64_t arrivals_ = 0;
   std::uint32_t limit_;          // for bytes under way
   std::uint32_t under_way_ = 0;  // bytes
   std::size_t copied_ = 0;       // bytes

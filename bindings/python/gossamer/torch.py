@@ -16,7 +16,7 @@ import contextlib
 import math
 import os
 import weakref
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Callable, Optional
 
 import torch
@@ -34,11 +34,11 @@ from ._core.errors import ArgumentError, Error, Status, refuse
 from ._core.report import Report
 from ._core.requests import Request
 from ._core.states import StateDict
+from ._torch.bucket_layout import BucketLayout, numbers_of
 from ._torch.buckets import (
     BackwardErrors,
     LoneBucket,
     counts_only_active_ranks,
-    gradients,
     is_in_backward,
     real_form,
     wrappers_of,
@@ -113,6 +113,7 @@ class State(Stateful):
         # Only tensors can be in a weighted average. The small ones remember nothing, and are in no checkpoint.
         small = {name: "identity" for name in self._parameters if name not in large}
         self._small_tensors = self._register(small) if weighted else {}
+        self._layouts: dict[tuple[int, ...], BucketLayout] = {}  # by the ids of a bucket's parameters
         self._is_weighted = weighted
         self._next_weight: Optional[float] = None  # for the next backward pass that averages
         self._weight: Optional[float] = None  # of this pass
@@ -212,31 +213,17 @@ class State(Stateful):
             refuse("sparse gradients cannot be averaged by the hook: use Embedding(sparse=False)")
         if buffer.is_cuda and torch.cuda.is_current_stream_capturing():
             refuse("a CUDA graph cannot contain the hook's all-reduces: capture the module, and wrap it afterwards")
-        parts = gradients(bucket)
-        ids = {id(parameter) for parameter, _ in parts}
-        begins_pass = self._has_pass_ended or not ids.isdisjoint(self._averaged)
-        mistake = self._begin_pass(buffer.device) if begins_pass else None
-        self._averaged |= ids
+        parameters, numbers = bucket.parameters(), numbers_of(buffer)
+        ids = tuple(map(id, parameters))
+        layout, stale = self._layout_of(parameters, ids, buffer)
+        layout.expect_whole(numbers)
+        begins_pass = self._has_pass_ended or not self._averaged.isdisjoint(ids)
+        drift = self._begin_pass(buffer.device) if begins_pass else None
+        mistake = stale or drift
+        self._averaged.update(ids)
         self._has_pass_ended = bucket.is_last()
         active_ranks = self._active_ranks
-        named = {}
-        small = []
-        for parameter, gradient in parts:
-            tensor = self._tensors.get(id(parameter)) or self._small_tensors.get(id(parameter))
-            if tensor is not None and (tensor.dtype, tensor.shape) != real_form(parameter):
-                mistake = _stale(f"'{tensor.name}' was cast or resized since the State was made")
-            elif tensor is not None:
-                named[tensor] = gradient
-            elif parameter.numel() < SMALL and not self._is_weighted:
-                small.append(gradient)
-            else:
-                names = [f"'{name}'" for name, each in self._module.named_parameters() if each is parameter]
-                mistake = _stale(f"the model has {[*names, 'parameters'][0]}, which the State has not")
-        together = torch.cat([gradient.reshape(-1) for gradient in small]) if small else None
-        if self._is_weighted:
-            wait = self._start_average(named)
-        else:
-            wait = self._start_means(named, small, together)
+        wait = self._start_average(layout, numbers) if self._is_weighted else layout.start_means(self.comm, numbers)
 
         def end() -> torch.Tensor:
             wait()
@@ -252,31 +239,38 @@ class State(Stateful):
                 result_of(ended)
         return self._errors.watch(ended, bucket, self._expect_all_averaged)
 
-    def _start_means(
-        self, named: Mapping[Tensor, torch.Tensor], small: list[torch.Tensor], together: Optional[torch.Tensor]
-    ) -> Callable[[], None]:
-        """Starts a bucket in which all ranks count alike. `together` is a copy of the small gradients. Returns a
-        function that waits for the results."""
-        requests = [tensor.iallreduce(gradient, "mean") for tensor, gradient in named.items()]
-        if together is not None:
-            requests.append(self.comm.iallreduce(together, "mean", codec="identity"))
+    def _layout_of(
+        self, parameters: Sequence[torch.Tensor], ids: tuple[int, ...], buffer: torch.Tensor
+    ) -> tuple[BucketLayout, Optional[Error]]:
+        """Also returns an error if the State does not fit the bucket's parameters."""
+        known = self._layouts.get(ids)
+        if known is not None and known.fits(parameters, buffer):
+            return known, None
+        mistake = None
+        tensors: list[Optional[Tensor]] = []
+        left_out = set()
+        for parameter in parameters:
+            tensor = self._tensors.get(id(parameter)) or self._small_tensors.get(id(parameter))
+            if tensor is not None and (tensor.dtype, tensor.shape) != real_form(parameter):
+                mistake = _stale(f"'{tensor.name}' was cast or resized since the State was made")
+                left_out.add(len(tensors))
+            elif tensor is None and (parameter.numel() >= SMALL or self._is_weighted):
+                names = [f"'{name}'" for name, each in self._module.named_parameters() if each is parameter]
+                mistake = _stale(f"the model has {[*names, 'parameters'][0]}, which the State has not")
+                left_out.add(len(tensors))
+            tensors.append(tensor)
+        layout = BucketLayout(parameters, tensors, left_out, buffer)
+        if mistake is None:
+            self._layouts[ids] = layout
+        return layout, mistake
 
-        def wait() -> None:
-            for request in requests:
-                request.wait()
-            if together is not None:
-                for gradient, value in zip(small, together.split([gradient.numel() for gradient in small])):
-                    gradient.copy_(value.view_as(gradient))
-
-        return wait
-
-    def _start_average(self, named: Mapping[Tensor, torch.Tensor]) -> Callable[[], None]:
+    def _start_average(self, layout: BucketLayout, numbers: torch.Tensor) -> Callable[[], None]:
         """Starts a bucket with this rank's weight. Returns a function that waits for the results."""
         weight = self._weight if is_in_backward() else 0  # A rank that waits in join() has no samples.
-        if not named:  # The State knows none of these parameters, and says so.
-            return lambda: None
         # The library refuses NaN on all ranks, so that no rank waits for a rank that has forgotten its weight.
-        request = self.comm.iaverage(named.keys(), named.values(), math.nan if weight is None else weight)
+        request = layout.start_average(self.comm, numbers, math.nan if weight is None else weight)
+        if request is None:  # The State knows none of these parameters, and says so.
+            return lambda: None
 
         def wait() -> None:
             try:

@@ -356,10 +356,16 @@ class Comm(Closing):
         step, that sum is final if `wait` is called after `step_end`."""
         tensors, arrays = self._lists(tensors, arrays)
         places = [tensor._place(array) for tensor, array in zip(tensors, arrays)]
-        handles, data = _pointers([tensor.handle for tensor in tensors]), _pointers([each.address for each in places])
+        return self._iaverage_at(tensors, [each.address for each in places], weight, arrays, places)
+
+    def _iaverage_at(
+        self, tensors: Sequence[Tensor], addresses: Sequence[int], weight: float, owner: Any, places: Sequence[View] = ()
+    ) -> Request:
+        """The caller knows that arrays of the tensors' forms lie at these addresses, as long as `owner` lives."""
+        handles, data = _pointers([tensor.handle for tensor in tensors]), _pointers(addresses)
         mine, total = ctypes.byref(_library.Samples(as_weight(weight))), self._room_for_total()
         request = AverageRequest(self, total, *tensors)
-        request._export, request._places = arrays, places
+        request._export, request._places = owner, places
         status = library.goss_iaverage(
             len(tensors), handles, data, mine, ctypes.byref(total), ctypes.byref(request._handle)
         )

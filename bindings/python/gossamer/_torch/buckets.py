@@ -9,7 +9,6 @@ import torch
 import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
-from .._core.errors import refuse
 from .finisher import ends_within
 from .optimisers import living
 
@@ -20,24 +19,6 @@ def real_form(parameter: torch.Tensor) -> tuple[str, tuple[int, ...]]:
         parts = torch.view_as_real(parameter.detach())
         return str(parts.dtype).removeprefix("torch."), tuple(parts.shape)
     return str(parameter.dtype).removeprefix("torch."), tuple(parameter.shape)
-
-
-def gradients(bucket: dist.GradBucket) -> list[tuple[torch.Tensor, torch.Tensor]]:
-    """The bucket's parameters, each with its part of the buffer in its real form. Together they are the whole buffer.
-
-    GradBucket.gradients() is of no use here: for complex parameters it covers half of the buffer.
-    """
-    buffer = bucket.buffer().detach()  # Under create_graph=True the buffer is part of a graph.
-    numbers = (torch.view_as_real(buffer) if buffer.is_complex() else buffer).view(-1)
-    parameters = bucket.parameters()
-    shapes = [real_form(parameter)[1] for parameter in parameters]
-    sizes = [math.prod(shape) for shape in shapes]
-    if sum(sizes) != numbers.numel():
-        refuse(
-            f"PyTorch {torch.__version__} gives the hook {numbers.numel()} numbers for parameters that have "
-            f"{sum(sizes)}: without all of them the ranks would drift apart"
-        )
-    return [(parameter, part.view(shape)) for parameter, part, shape in zip(parameters, numbers.split(sizes), shapes)]
 
 
 def is_in_backward() -> bool:

@@ -172,8 +172,10 @@ typedef struct goss_samples {
  * their addresses, and each gets its own residuals (docs/reference/details/arrays.md).
  *
  * Collective and blocking. The rule for the order of calls and the errors are those of goss_average, but `count` may be
- * 0. Arrays that overlap give ARGUMENT on all ranks. Within a step the call gives UNSUPPORTED: pass the tensors of
- * goss_tensors_of_arrays to goss_average there. */
+ * 0. Arrays that overlap give ARGUMENT on all ranks.
+ *
+ * Within a member's step, goss_step_end writes the arrays and *all, which must stay where they are until then. A step
+ * takes each list once, and no empty list. Members forget no list, and refuse those beyond the limits. */
 GOSS_API goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const goss_array* arrays, goss_op op,
                                            const goss_samples* mine, goss_samples* all);
 

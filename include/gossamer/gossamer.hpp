@@ -381,7 +381,7 @@ class Item {
 inline double average(const std::vector<Item>& items, double weight = 1) {
   const Item::Lists lists(items);
   const goss_samples mine{weight, 0};
-  goss_samples all{};
+  static thread_local goss_samples all{};  // The end of a step writes here.
   check(goss_average(lists.count, lists.tensors.data(), lists.data.data(), &mine, &all));
   return all.weight;
 }
@@ -653,13 +653,17 @@ class Comm {
   }
 
   /// goss_allreduce_arrays. Returns the sum of the ranks' weights and the weighted mean of their losses.
+  /// Within a member's step it returns NaN, since only the end of the step knows them: use the next form there.
   goss_samples allreduce_arrays(const std::vector<Array>& arrays, goss_op op, double weight = 1, double loss = 0,
                                 int model = 0) const {
-    const goss_samples mine{weight, loss};
-    goss_samples all{};
+    static thread_local goss_samples all{};  // The end of a step writes here.
+    allreduce_arrays(arrays, op, goss_samples{weight, loss}, all, model);
+    return all;
+  }
+  void allreduce_arrays(const std::vector<Array>& arrays, goss_op op, const goss_samples& mine, goss_samples& all,
+                        int model = 0) const {
     const std::vector<goss_array> entries = entries_of(arrays);
     check(goss_allreduce_arrays(get(), model, static_cast<int>(entries.size()), entries.data(), op, &mine, &all));
-    return all;
   }
 
   /// goss_tensors_of_arrays.

@@ -1,9 +1,11 @@
 // Means and sums of a list of plain arrays.
 #include <algorithm>
+#include <cmath>
 #include <cstring>
 
 #include "lib/api/calls.hpp"
 #include "lib/communicator/average/average.hpp"
+#include "lib/communicator/steps/steps.hpp"
 
 using namespace gossamer;
 
@@ -60,9 +62,13 @@ ArrayLists::Description description_of(int model, int count, const goss_array* a
 std::span<TensorSlot* const> slots_of_list(goss_comm& comm, const ArrayLists::Description& list) {
   if (list.shapes.empty()) return {};
   std::span<TensorSlot* const> slots = comm.array_lists.find(list);
-  if (!slots.empty()) return slots;
-  comm.communicator->expect_not_begun("goss_tensors_of_arrays for each list of arrays");
-  slots = comm.array_lists.add(*comm.communicator, list);
+  if (slots.empty() && comm.communicator->is_in_step()) {
+    slots = comm.steps->add_list(list);
+  } else if (slots.empty()) {
+    comm.communicator->expect_not_begun("outside of steps, the first call with a list of arrays");
+    slots = comm.array_lists.add(*comm.communicator, list);
+  }
+  if (slots.front()->idle_keys != nullptr) return slots;
   for (TensorSlot* const slot : slots) handle_of(*slot, comm);
   return slots;
 }
@@ -70,7 +76,7 @@ std::span<TensorSlot* const> slots_of_list(goss_comm& comm, const ArrayLists::De
 /// Returns null if no two entries share memory.
 const TensorSlot* find_overlap(std::vector<AverageList::Entry> entries) {
   const auto address = [](const AverageList::Entry& entry) { return reinterpret_cast<std::uintptr_t>(entry.data); };
-  std::ranges::sort(entries, {}, address);
+  if (!std::ranges::is_sorted(entries, {}, address)) std::ranges::sort(entries, {}, address);
   std::uintptr_t end = 0;
   for (const AverageList::Entry& entry : entries) {
     const std::size_t bytes = entry.slot->tensor->shape().bytes();
@@ -85,7 +91,10 @@ void reduce_arrays(goss_comm& comm, const ArrayLists::Description& description, 
                    AverageList call) {
   Communicator& communicator = *comm.communicator;
   const std::span<TensorSlot* const> slots = slots_of_list(comm, description);
-  if (slots.empty()) return Average(communicator).make_without_tensors(call);
+  if (slots.empty()) {
+    communicator.expect_no_step("goss_allreduce_arrays without arrays");
+    return Average(communicator).make_without_tensors(call);
+  }
   call.entries.reserve(slots.size());
   for (TensorSlot* const slot : slots) {
     slot->tensor->expect_allowed(Refused::all_reduce);
@@ -106,15 +115,14 @@ void reduce_arrays(goss_comm& comm, const ArrayLists::Description& description, 
 goss_status goss_allreduce_arrays(goss_comm* comm, int model, int count, const goss_array* arrays, goss_op op,
                                   const goss_samples* mine, goss_samples* all) {
   return guard([&] {
-    if (comm_of(comm).is_in_step()) {
-      fail(Status::unsupported, "goss_allreduce_arrays cannot be part of a step: get the tensors by ",
-           "goss_tensors_of_arrays before the first goss_step_begin, and pass them to goss_average");
-    }
+    const bool is_in_step = comm_of(comm).is_in_step();
     const ArrayLists::Description description = description_of(model, count, arrays);
     AverageList call = list_with(mine, all);
     call.of_arrays = true;
     call.op = op_of(op);
     reduce_arrays(*comm, description, arrays, std::move(call));
+    // A wrapper that returns these sums by value must not return those of a call that is yet to be repeated.
+    if (is_in_step && all != nullptr) *all = {NAN, NAN};
   });
 }
 

@@ -60,7 +60,7 @@ void add_steps(goss_comm& comm, std::string_view text, const JobIdentity& job,
                std::unique_ptr<group::Attendance> attendance, const MpiChoice& mpi = {}) {
   const Config config = mpi.configuration(text, -1);
   expect_allowed(Refused::communicator, {config});
-  comm.steps = std::make_unique<Steps>(comm.communicator, config, job, std::move(attendance));
+  comm.steps = std::make_unique<Steps>(comm.communicator, comm.array_lists, config, job, std::move(attendance));
 }
 
 /// With all ranks of the bootstrap. `comm` has steps if the ranks have looked for a living group already.

@@ -102,21 +102,26 @@ void Communicator::note_unseen_wait() const noexcept {
 TensorSlot& Communicator::create_tensor(Registration wanted) {
   TeamCall call(*team_, wanted.name);
   registrar_->take_name(wanted);  // The other ranks hear nothing of a name that is in use.
-  return *add_tensors(call, {&wanted, 1}).front();
+  return *add_tensors(registrar_->make_tensors(call, {&wanted, 1}), {&wanted, 1}).front();
 }
 
 std::vector<TensorSlot*> Communicator::create_tensors(CallHeader::Kind kind, std::span<Registration> wanted) {
   TeamCall call(*team_, kind);
-  return add_tensors(call, wanted);
+  return add_tensors(registrar_->make_tensors(call, wanted), wanted);
 }
 
 std::vector<TensorSlot*> Communicator::create_tensors(std::span<Registration> wanted) {
   TeamCall call(*team_, wanted.front().name);
-  return add_tensors(call, wanted);
+  return add_tensors(registrar_->make_tensors(call, wanted), wanted);
 }
 
-std::vector<TensorSlot*> Communicator::add_tensors(TeamCall& call, std::span<Registration> wanted) {
-  std::vector<std::unique_ptr<Tensor>> tensors = registrar_->make_tensors(call, wanted);
+std::vector<TensorSlot*> Communicator::create_alone(std::span<Registration> wanted) {
+  std::vector<TensorSlot*> slots = add_tensors(registrar_->make_alone(wanted), wanted);
+  tensors_.sort_lists_of_steps();
+  return slots;
+}
+
+std::vector<TensorSlot*> Communicator::add_tensors(Registrar::Tensors tensors, std::span<Registration> wanted) {
   std::vector<TensorSlot*> slots;
   for (std::size_t i = 0; i < tensors.size(); ++i) {
     auto slot = std::make_unique<TensorSlot>(*this, std::move(tensors[i]));

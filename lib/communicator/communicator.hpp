@@ -48,7 +48,7 @@ struct AverageList {
   Op op = Op::mean;
   const TensorSlot* overlapping = nullptr;    ///< This tensor shares memory with another tensor of the list.
   std::span<const Registration> announced{};  ///< An empty list compares these tensors, which do not exist yet.
-  std::span<const int> places{};              ///< The tensors' places in the program's list. Empty means 0, 1, 2, …
+  std::vector<int> places{};                  ///< The tensors' places in the program's list. Empty means 0, 1, 2, …
 };
 
 /// What a tensor takes along to another team. A codec is chosen only once, since the state belongs to that codec.
@@ -105,6 +105,9 @@ class Communicator {
   std::vector<TensorSlot*> create_tensors(CallHeader::Kind kind, std::span<Registration> wanted);
   /// The same in a TeamCall that goes by the name of the first tensor.
   std::vector<TensorSlot*> create_tensors(std::span<Registration> wanted);
+  /// Registers the tensors of a list of arrays that is_of_step, without a word to the other ranks. Where ranks share
+  /// memory, the tensors make no calls before change_team().
+  std::vector<TensorSlot*> create_alone(std::span<Registration> wanted);
   void destroy_tensor(TensorSlot& slot);
   /// Restores a state that goss_tensor_save has written.
   void load(TensorSlot& slot, Bytes state);
@@ -161,7 +164,7 @@ class Communicator {
     }
     if (form == Form::non_blocking && team_->config.finishes_at_start) team_->finish_at_start(slot.job);
   }
-  std::vector<TensorSlot*> add_tensors(TeamCall& call, std::span<Registration> wanted);
+  std::vector<TensorSlot*> add_tensors(Registrar::Tensors tensors, std::span<Registration> wanted);
   void await(TensorSlot& slot);
   void dispose(std::unique_ptr<TensorSlot> slot);
   std::optional<double> read_period_clock(TensorSlot& slot);

@@ -108,9 +108,8 @@ void Registrar::free_buckets(const ArrayPlace& list) {
 
 // ---- Registered tensors ---------------------------------------------------------------------------------------------
 
-std::vector<std::unique_ptr<Tensor>> Registrar::make_tensors(TeamCall& call, std::span<Registration> wanted,
-                                                             bool are_alike) {
-  try {
+Registrar::Tensors Registrar::make_tensors(TeamCall& call, std::span<Registration> wanted, bool are_alike) {
+  return freeing_names_on_error(wanted, [&] {
     const std::optional<Error> excess = refuse_too_large(wanted);
     for (Registration& each : wanted) allocating_for(each.name, each.shape, [&] { prepare(each); });
     const auto compare = [&] {
@@ -125,19 +124,38 @@ std::vector<std::unique_ptr<Tensor>> Registrar::make_tensors(TeamCall& call, std
     for (Registration& each : wanted) {
       if (each.rows) each.shards = shards_for(call, each);
     }
-    std::vector<std::shared_ptr<HostBoard>> boards = boards_for(call, wanted, common_slots_);
-    std::vector<std::unique_ptr<Tensor>> tensors;
-    for (std::size_t i = 0; i < wanted.size(); ++i) {
-      allocating_for(wanted[i].name, wanted[i].shape,
-                     [&] { tensors.push_back(make_tensor(wanted[i], std::move(boards[i]))); });
-    }
-    return tensors;
+    return make_each(wanted, boards_for(call, wanted, common_slots_));
+  });
+}
+
+Registrar::Tensors Registrar::make_alone(std::span<Registration> wanted) {
+  return freeing_names_on_error(wanted, [&] {
+    if (const std::optional<Error> excess = refuse_too_large(wanted)) throw Error(*excess);
+    for (Registration& each : wanted) allocating_for(each.name, each.shape, [&] { prepare(each); });
+    for (const Registration& each : wanted) each.expect_accepted();
+    return make_each(wanted, std::vector<std::shared_ptr<HostBoard>>(wanted.size()));
+  });
+}
+
+Registrar::Tensors Registrar::freeing_names_on_error(std::span<Registration> wanted, FunctionRef<Tensors()> make) {
+  try {
+    return make();
   } catch (...) {
     for (const Registration& each : wanted) {
       if (each.has_name) free_name(each.name);
     }
     throw;
   }
+}
+
+Registrar::Tensors Registrar::make_each(std::span<Registration> wanted,
+                                        std::vector<std::shared_ptr<HostBoard>> boards) {
+  Tensors tensors;
+  for (std::size_t i = 0; i < wanted.size(); ++i) {
+    allocating_for(wanted[i].name, wanted[i].shape,
+                   [&] { tensors.push_back(make_tensor(wanted[i], std::move(boards[i]))); });
+  }
+  return tensors;
 }
 
 /// Takes the name and chooses the codec, or notes why this rank cannot register the tensor.
@@ -167,6 +185,7 @@ std::unique_ptr<Tensor> Registrar::make_tensor(Registration& wanted, std::shared
   if (!wanted.reason.empty() && team_.rank == 0)
     team_.log.info("codec ", codec, " for '", wanted.name, "': ", wanted.reason);
   PlanSpec spec{wanted.name, wanted.shape, std::move(wanted.choice), std::move(board)};
+  spec.is_between_ranks = team_.host && !spec.board;
   spec.shards = std::move(wanted.shards);
   spec.matrices = std::move(wanted.matrices);
   spec.sums_exactly = wanted.sums_exactly;

@@ -24,6 +24,8 @@ struct UnregisteredKind {
 /// may call the member functions.
 class Registrar {
  public:
+  using Tensors = std::vector<std::unique_ptr<Tensor>>;
+
   /// Collective. The team must outlive this object.
   explicit Registrar(const Team& team);
 
@@ -35,8 +37,9 @@ class Registrar {
   void free_buckets(const ArrayPlace& list);
   /// Collective. Makes all tensors or, if it throws, none. `are_alike` says that the ranks need not compare their
   /// tensors.
-  std::vector<std::unique_ptr<Tensor>> make_tensors(TeamCall& call, std::span<Registration> wanted,
-                                                    bool are_alike = false);
+  Tensors make_tensors(TeamCall& call, std::span<Registration> wanted, bool are_alike = false);
+  /// The same without the other ranks, and so without boards.
+  Tensors make_alone(std::span<Registration> wanted);
 
   /// Makes a tensor for all-reduces without a registered tensor. Throws `argument` for a wrong codec.
   std::unique_ptr<Tensor> make_unregistered(const UnregisteredKind& kind);
@@ -46,6 +49,8 @@ class Registrar {
  private:
   [[nodiscard]] std::vector<std::string> names_of(const std::string& name) const;
   void add_name(const std::string& name);
+  Tensors freeing_names_on_error(std::span<Registration> wanted, FunctionRef<Tensors()> make);
+  Tensors make_each(std::span<Registration> wanted, std::vector<std::shared_ptr<HostBoard>> boards);
   void prepare(Registration& wanted);
   [[nodiscard]] bool belongs_in_bucket(const Registration& wanted, const std::string& codec) const;
   void join_bucket(const PlanSpec& spec, const std::optional<ArrayPlace>& array, Tensor::Role& role);

@@ -137,6 +137,7 @@ std::unique_ptr<TensorSlot> TensorTable::extract(TensorSlot& slot) {
 
 std::unique_ptr<Tensor> TensorTable::replace(TensorSlot& slot, std::unique_ptr<Tensor> tensor,
                                              std::string_view reason) {
+  if (slot.average) slot.average->forget_team();
   tensor->plan().totals() = slot.tensor->plan().totals();
   tensor->plan().call().urgency.priority = slot.tensor->plan().call().urgency.priority;
   const Lock lock(mutex_);
@@ -152,6 +153,13 @@ std::vector<TensorSlot*> TensorTable::registered() const {
     if (slot->is_registered) slots.push_back(slot.get());
   }
   return slots;
+}
+
+void TensorTable::sort_lists_of_steps() {
+  const Lock lock(mutex_);
+  std::ranges::stable_sort(slots_, {}, [](const std::unique_ptr<TensorSlot>& slot) {
+    return slot->is_of_step() ? std::optional(std::pair(slot->array->model, slot->array->shapes)) : std::nullopt;
+  });
 }
 
 std::string TensorTable::name_of(std::uint32_t id) const {
@@ -204,7 +212,8 @@ void TensorTable::cancel_call(TensorSlot& slot) {
 
 void TensorTable::end_call(TensorSlot& slot) {
   const Lock lock(mutex_);
-  slot.memory_bytes = slot.tensor->memory_bytes() + slot.data.memory_bytes() + slot.input.memory_bytes();
+  slot.memory_bytes = slot.tensor->memory_bytes() + slot.data.memory_bytes() + slot.input.memory_bytes() +
+                      (slot.average ? slot.average->memory_bytes() : 0);
   count_call(slot, cargo_of(slot));
 }
 

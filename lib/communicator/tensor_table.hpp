@@ -37,6 +37,8 @@ struct TensorSlot {
   Task spread_nonfinite(MutableBytes result, Task call);
   /// Sets all of `result` to NaN. A loss scaler answers with another scale, so the residual of the old one is dropped.
   void spoil(MutableBytes result);
+  /// See ArrayPlace.
+  [[nodiscard]] bool is_of_step() const noexcept { return array && array->is_of_step; }
   [[nodiscard]] CoroutineHome& home() const noexcept { return tensor->home(); }
 
   Communicator* comm;
@@ -89,8 +91,11 @@ class TensorTable {
   /// Gives the slot another tensor, which goes on with the totals and the priority. Returns the old tensor. If the
   /// library has chosen the codec, a `reason` that is not empty replaces the old reason.
   std::unique_ptr<Tensor> replace(TensorSlot& slot, std::unique_ptr<Tensor> tensor, std::string_view reason = {});
-  /// In the order of their registration.
+  /// In the order of their registration, but see the next function.
   [[nodiscard]] std::vector<TensorSlot*> registered() const;
+  /// Puts the lists of arrays that first came within steps last, and in one order on all members: a newcomer may have
+  /// met them in another order.
+  void sort_lists_of_steps();
 
   /// The name of the registered tensor with this Tag::id_of(). It is empty if there is no such tensor.
   [[nodiscard]] std::string name_of(std::uint32_t id) const;

@@ -2,11 +2,13 @@
 
 #include <algorithm>
 
+#include "compress/dense_codec.hpp"
 #include "compress/kernels/kernels.hpp"
 #include "lib/collectives/gather_broadcast.hpp"
 #include "lib/gossip/registry.hpp"
 #include "lib/plan/device/device_magnitude.hpp"
 #include "lib/plan/sharded/sharded_levels.hpp"
+#include "lib/plan/sums/stepwise_sum.hpp"
 #include "lib/plan/tensor_memory.hpp"
 
 namespace gossamer {
@@ -88,6 +90,8 @@ Plan::Plan(const Team& team, PlanSpec spec)
   // Ranks that share cores must not spin for each other.
   if (in_memory != nullptr && in_memory->summed_by_all() && team.engine->has_core()) in_memory_at_once_ = in_memory;
   by_messages_at_once_ = !local_ && !spec.shards && network_.sums_at_once();
+  if (choice_.algorithm == Algorithm::stepwise && !sums_exactly_ && StepwiseSum::is_fused(state_))
+    packing_block_ = state_.codec().stepwise()->in_blocks()->block_for(shape_.count());
   if (unregistered_) unregistered_header_ = CallHeader::of_unregistered(unregistered_->reduction(), shape_, codec_);
   if (!spec.shards) return;
   // Payloads of shards are never merged, so codecs encode as for a single rank.

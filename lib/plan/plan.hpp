@@ -134,7 +134,7 @@ class Plan {
 
   // ---- The state, between calls -------------------------------------------------------------------------------------
 
-  /// First moves the residual to host memory, if a device has it.
+  /// First takes the residual back, if a device has it or it is lent.
   [[nodiscard]] TensorState& state() {
     network_.return_residual();
     return state_;
@@ -148,11 +148,13 @@ class Plan {
   [[nodiscard]] std::optional<ElementRange> share() const noexcept {
     return local_ ? std::optional(local_->share()) : std::nullopt;
   }
-  /// First moves the residual to host memory, if a device has it.
+  /// First takes the residual back, if a device has it or it is lent.
   [[nodiscard]] Residual& residual() {
     network_.return_residual();
     return residual_;
   }
+  /// See NetworkLevel::lend_residual().
+  void lend_residual(const std::shared_ptr<void>& owner, float* place) { network_.lend_residual(owner, place); }
   /// A device keeps the residual, and host memory gets a copy.
   [[nodiscard]] const Residual& residual_to_read() {
     network_.mirror_residual();
@@ -184,6 +186,11 @@ class Plan {
   [[nodiscard]] bool exact() const noexcept { return network_.exact(); }
   [[nodiscard]] bool sums_exactly() const noexcept { return sums_exactly_; }
   [[nodiscard]] std::uint32_t dense_calls() const noexcept { return network_.dense_calls(); }
+  /// Not 0 if the next all-reduce could be a part of a longer array's, in which it begins at a multiple of this number:
+  /// the codec rounds each block of so many values by itself, and remembers only a residual of the whole array.
+  [[nodiscard]] std::size_t packing_block() const noexcept {
+    return state_.progress.dense >= dense_calls() ? packing_block_ : 0;
+  }
   /// How the ranks of a host cut the array before they compress it.
   [[nodiscard]] const Shares& shares() const noexcept { return shares_; }
   /// A hash of which ranks sum together before they compress anything, and of the shards.
@@ -249,6 +256,8 @@ class Plan {
   // These are the two ways of try_at_once().
   MemorySum* in_memory_at_once_ = nullptr;
   bool by_messages_at_once_ = false;
+
+  std::size_t packing_block_ = 0;
 
   std::uint64_t collectives_ = 0;  // The plan has made so many collective calls.
   TensorTotals totals_;

@@ -52,6 +52,7 @@ void Bucket::seal() {
   allocating_for(name(), shape, [&] { values_.resize(shape.bytes()); });
   const auto members_hash = static_cast<std::uint32_t>(identity ^ identity >> 32);
   PlanSpec spec{name(), shape, make_codec(codec_, shape), members_.front().board, members_hash};
+  spec.is_between_ranks = team_.host && !spec.board;
   spec.matrices = std::move(matrices);
   spec.sums_exactly = codec_ == team_.config.mix_codec;
   vector_ = allocating_for(

@@ -25,7 +25,7 @@ REFUSED_WITHOUT = [
     ("call=mix", "mixing mixing!=pairwise"),
     ("call=Outer", "mixing!=pairwise"),
     ("call=push", f"{LOSSLESS} !granularity mixing!=push-sum|choco-push-sum on_failure!=shrink"),
-    ("call=comm.allreduce|arrays|sharded", "on_failure!=shrink"),
+    ("call=comm.allreduce|sharded", "on_failure!=shrink"),
     ("call=pool|study", "!on_failure"),
     ("call=sharded|Outer|Gossip|OuterGroup", "codec!=signsgd|signum|dgc|sgc"),
     ("call=State|Group", "!every !period !outer !fragments !late mixing=mean|"),

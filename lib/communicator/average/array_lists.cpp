@@ -1,5 +1,7 @@
 #include "lib/communicator/average/array_lists.hpp"
 
+#include <set>
+
 #include "lib/communicator/average/average.hpp"
 
 namespace gossamer {
@@ -20,13 +22,11 @@ std::span<TensorSlot* const> ArrayLists::find(const Description& list) {
   return found == lists_.end() ? std::span<TensorSlot* const>() : found->second.slots;
 }
 
-/// Other ranks may be in an average of a list that they know. So the ranks first compare the new list in an average.
-/// Its weights count the ranks that can do without the oldest list.
-std::span<TensorSlot* const> ArrayLists::add(Communicator& comm, const Description& list) {
+std::vector<Registration> ArrayLists::registrations_of(const Description& list, bool is_of_step) {
   const Key key = key_of(list);
   std::vector<Registration> wanted;
   for (const auto& [dtype, is_exact, rows, columns] : list.shapes) {
-    const ArrayPlace place{list.model, key.second, is_exact != 0};
+    const ArrayPlace place{list.model, key.second, is_exact != 0, is_of_step};
     Shape shape{static_cast<DType>(dtype), {rows, columns}};
     if (rows == 1) shape.dims = {columns};
     wanted.push_back({.name = sentence("array ", wanted.size(), " of ", place.name()),
@@ -34,6 +34,13 @@ std::span<TensorSlot* const> ArrayLists::add(Communicator& comm, const Descripti
                       .codec = place.is_exact ? "identity" : "",
                       .array = place});
   }
+  return wanted;
+}
+
+/// Other ranks may be in an average of a list that they know. So the ranks first compare the new list in an average.
+/// Its weights count the ranks that can do without the oldest list.
+std::span<TensorSlot* const> ArrayLists::add(Communicator& comm, const Description& list) {
+  std::vector<Registration> wanted = registrations_of(list, false);
   std::unique_lock lock(mutex_);
   const std::optional<Key> oldest = list_to_evict(list.model);
   const Samples vote{.weight = oldest && !lists_.at(*oldest).is_handed_out ? 1.0 : 0.0};
@@ -44,7 +51,44 @@ std::span<TensorSlot* const> ArrayLists::add(Communicator& comm, const Descripti
   if (oldest) evict(*oldest, votes == comm.team().size);
   std::vector<TensorSlot*> slots = comm.create_tensors(wanted);
   lock.lock();
-  return (lists_[key] = {.slots = std::move(slots), .last_call = ++calls_}).slots;
+  return (lists_[key_of(list)] = {.slots = std::move(slots), .last_call = ++calls_}).slots;
+}
+
+std::span<TensorSlot* const> ArrayLists::add_in_step(Communicator& comm, const Description& list) {
+  const std::lock_guard lock(mutex_);
+  if (list_to_evict(list.model)) {
+    fail(Status::argument, "model ", list.model, " brings a further list of shapes, but members keep at most ",
+         kMaxListsOfModel, " lists of a model, and ", kMaxLists, " in all: pad the arrays to fewer sizes");
+  }
+  std::vector<Registration> wanted = registrations_of(list, true);
+  List added{.slots = comm.create_alone(wanted), .of_step = Description{list.model, list.shapes}};
+  return (lists_[key_of(list)] = std::move(added)).slots;
+}
+
+std::vector<ArrayLists::Description> ArrayLists::lists_of_steps() {
+  const std::lock_guard lock(mutex_);
+  std::vector<Description> found;
+  for (const auto& [key, list] : lists_) {
+    if (list.of_step) found.push_back(*list.of_step);
+  }
+  return found;
+}
+
+/// A newcomer has a list too many if it has followed a step that the members have yet to make.
+void ArrayLists::set_lists_of_steps(Communicator& comm, std::span<const Description> lists) {
+  std::set<Key> wanted;
+  for (const Description& list : lists) wanted.insert(key_of(list));
+  for (const Description& own : lists_of_steps()) {
+    if (wanted.contains(key_of(own))) continue;
+    evict(key_of(own), true);
+    if (!find(own).empty()) {
+      fail(Status::mismatch, "this process has the tensors of a list of model ", own.model,
+           " that the members have not passed to goss_allreduce_arrays");
+    }
+  }
+  for (const Description& list : lists) {
+    if (find(list).empty()) add_in_step(comm, list);
+  }
 }
 
 /// The caller has locked mutex_.

@@ -46,6 +46,13 @@ class ArrayLists {
   [[nodiscard]] std::span<TensorSlot* const> find(const Description& list);
   /// Collective. Registers the tensors of a new list, which is not empty.
   std::span<TensorSlot* const> add(Communicator& comm, const Description& list);
+  /// The same within a member's step, where no other rank hears of it; see Communicator::create_alone(). Such a list is
+  /// never evicted, and evicts none.
+  std::span<TensorSlot* const> add_in_step(Communicator& comm, const Description& list);
+  /// The lists that add_in_step() has registered, without their places.
+  [[nodiscard]] std::vector<Description> lists_of_steps();
+  /// Makes these the lists of steps, for a newcomer.
+  void set_lists_of_steps(Communicator& comm, std::span<const Description> lists);
   /// Destroys the tensors of all lists of a model. Throws `argument`, and destroys nothing, if a tensor is busy.
   void free(int model);
   // The next functions take a list that has been added.
@@ -65,9 +72,11 @@ class ArrayLists {
     bool is_handed_out = false;  // by this rank
     bool is_kept = false;        // The ranks know that one of them has handed the list out.
     SharedResiduals residuals{};
+    std::optional<Description> of_step{};  // It is empty unless add_in_step() has registered the list.
   };
 
   [[nodiscard]] static Key key_of(const Description& list) noexcept;
+  [[nodiscard]] static std::vector<Registration> registrations_of(const Description& list, bool is_of_step);
   [[nodiscard]] std::optional<Key> list_to_evict(int model) const;
   void evict(Key key, bool do_all_agree);
 

@@ -2,6 +2,7 @@
 
 #include <cmath>
 
+#include "base/checksum.hpp"
 #include "lib/collectives/direct_exchange.hpp"
 #include "lib/communicator/average/list_difference.hpp"
 
@@ -27,6 +28,7 @@ Task Average::start(const AverageList& list) {
     if (!list.entries.empty()) take_tensors(list);
     bucket_.lay_out(list_);
     describe_call();
+    lay_out_packed_sums();
     const Exchange first = comm_.take_unregistered({bucket_.dtype(), bucket_.count(), "identity", Reduction::bucket});
     carrier_ = &first.slot;
     number_ = first.request.number;
@@ -72,11 +74,23 @@ void Average::describe_call() {
     items_.push_back({own.id(), static_cast<std::uint32_t>(own.progress().calls)});
     header_.has_loaded |= own.has_loaded();
   }
-  std::uint64_t hash = fnv1a(reinterpret_cast<const char*>(items_.data()), std::span(items_).size_bytes());
+  std::uint64_t hash = checksum_of(std::as_bytes(std::span(items_)));
   hash = fnv1a(reinterpret_cast<const char*>(places_.data()), places_.size_bytes(), hash);
   header_.step = static_cast<std::uint32_t>(hash ^ hash >> 32);
   header_.argument = places_.empty() ? static_cast<std::int32_t>(items_.size()) : places_.back() + 1;
   if (title_.empty() || items_.size() != last_length || of_arrays_ != header_.of_arrays) make_title();
+}
+
+/// A transcript is of one tensor, so the tensors travel alone while newcomers follow.
+void Average::lay_out_packed_sums() {
+  PackedSum::lay_out(list_, packed_);
+  header_.needs_headers |= !packed_.empty() && std::ranges::any_of(list_, &ListedTensor::has_transcript);
+}
+
+std::size_t Average::memory_bytes() const noexcept {
+  std::size_t bytes = 0;
+  for (const PackedSum& packed : packed_) bytes += packed.memory_bytes();
+  return bytes;
 }
 
 /// A list of arrays goes by its own name, since C and Fortran give its first array different numbers.
@@ -192,23 +206,11 @@ void Average::read_notes() {
 /// The small tensors get their results, and their shares of the bucket's costs.
 void Average::take_bucket() {
   bucket_.unpack(list_);
-  const Call& all = plan().call();
-  std::size_t left = bucket_.count();
+  SharedCosts costs{unshared_, {.total = plan().call().time.total}, bucket_.count()};
   for (const ListedTensor& each : list_) {
-    if (!each.is_small()) continue;
-    const auto share_of = [&](std::uint64_t& bytes) {
-      const std::uint64_t share = left == 0 ? bytes : bytes * each.count() / left;
-      bytes -= share;
-      return share;
-    };
-    Plan& own = each.tensor().plan();
-    ++own.progress().calls;
-    const double seconds =
-        all.time.total * static_cast<double>(each.count()) / std::max(1.0, static_cast<double>(bucket_.count()));
-    own.totals().add(
-        {1, each.values().size(), {share_of(unshared_.sent), share_of(unshared_.received)}, {.total = seconds}});
-    left -= each.count();
+    if (each.is_small()) each.count_call(costs);
   }
+  unshared_ = costs.traffic;
 }
 
 /// A mean of the values times n * weight / total keeps residuals in the unit that they have in an all-reduce. An exact
@@ -222,11 +224,14 @@ Task Average::sum_each(bool skips_small) {
     Tensor& tensor = each.tensor();
     const bool is_sum = header_.of_sums || (tensor.exact() && !findings_.are_alike && !findings_.has_loaded);
     each.scale(is_sum ? share : factor);
+    if (each.is_packed() && !findings_.needs_headers) continue;
     SumRequest request = each.request(is_sum ? Op::sum : Op::mean);
     request.is_agreed = !findings_.needs_headers;
     request.is_watched = false;
     sums_.push_back(tensor.all_reduce(request));
   }
+  for (PackedSum& packed : std::span(packed_).first(findings_.needs_headers ? 0 : packed_.size()))
+    sums_.push_back(packed.run({.op = header_.of_sums ? Op::sum : Op::mean, .is_agreed = true, .is_watched = false}));
   return sums_.empty() ? Task() : side_by_side(plan().call(), sums_);
 }
 

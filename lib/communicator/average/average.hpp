@@ -3,6 +3,7 @@
 #include <optional>
 #include <vector>
 
+#include "lib/communicator/average/packed_sum.hpp"
 #include "lib/communicator/average/weighted_bucket.hpp"
 #include "lib/communicator/communicator.hpp"
 
@@ -12,8 +13,8 @@ namespace gossamer {
 ///
 /// A call begins as an all-reduce without a tensor. Its header describes the whole list, and has the weight and the
 /// loss beside it. Its data are the *bucket*: the small uncompressed tensors times the weight. Afterwards each rank
-/// knows the sum of the weights, scales the other tensors by its share, and all-reduces them side by side by their own
-/// plans.
+/// knows the sum of the weights, scales the other tensors by its share, and all-reduces them side by side: the short
+/// compressed ones in a PackedSum, and the rest by their own plans.
 class Average : public CoroutineHome {
  public:
   explicit Average(Communicator& comm) noexcept : comm_(comm) {}
@@ -30,6 +31,10 @@ class Average : public CoroutineHome {
   [[nodiscard]] bool was_refused() const noexcept { return was_refused_; }
   /// The samples of all ranks in the last call that has succeeded.
   [[nodiscard]] Samples total() const noexcept { return {findings_.total, findings_.loss}; }
+  /// The bytes of the packed sums.
+  [[nodiscard]] std::size_t memory_bytes() const noexcept;
+  /// Frees all that refers to the team.
+  void forget_team() noexcept { packed_.clear(); }
 
  private:
   /// A tensor of a list, as the ranks compare it.
@@ -52,6 +57,7 @@ class Average : public CoroutineHome {
 
   void take_tensors(const AverageList& list);
   void describe_call();
+  void lay_out_packed_sums();
   void make_title();
   [[nodiscard]] const std::optional<ArrayPlace>& first_array() const noexcept {
     return list_.empty() ? announced_.front().array : list_.front().slot().array;
@@ -75,6 +81,7 @@ class Average : public CoroutineHome {
 
   Communicator& comm_;
   WeightedBucket bucket_;
+  std::vector<PackedSum> packed_;
   std::string title_;  // Errors of the first all-reduce have these words.
 
   // The next fields belong to the call under way.

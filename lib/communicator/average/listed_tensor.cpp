@@ -4,6 +4,7 @@
 
 #include "compress/kernels/float_range.hpp"
 #include "compress/kernels/kernels.hpp"
+#include "compress/staging.hpp"
 #include "lib/collectives/device_reducer.hpp"
 
 namespace gossamer {
@@ -19,6 +20,16 @@ void scale_on_host(DType dtype, MutableBytes values, double factor) noexcept {
   }
 }
 
+/// NaN counts as larger than Inf. Floats without their signs have the order of their bits.
+double largest_half(DType dtype, Bytes values) noexcept {
+  std::int16_t largest = 0;
+  for (const std::int16_t bits : std::span(reinterpret_cast<const std::int16_t*>(values.data()), values.size() / 2))
+    largest = std::max(largest, static_cast<std::int16_t>(bits & INT16_MAX));
+  float wide = 0;
+  stage_in(dtype, bytes_in(largest), {&wide, 1});
+  return static_cast<double>(wide);
+}
+
 }  // namespace
 
 ListedTensor::ListedTensor(TensorSlot& slot, std::byte* data, SumTranscript* transcript) noexcept
@@ -26,7 +37,25 @@ ListedTensor::ListedTensor(TensorSlot& slot, std::byte* data, SumTranscript* tra
       values_(data),
       transcript_(transcript),
       count_(slot.tensor->shape().count()),
+      dtype_(slot.tensor->shape().dtype),
       is_small_(slot.tensor->exact() && values().size() <= kMostSmallBytes) {}
+
+void ListedTensor::count_call(SharedCosts& costs) const noexcept {
+  const double share = costs.values == count_ ? 1 : static_cast<double>(count_) / static_cast<double>(costs.values);
+  const auto take = [share]<typename Number>(Number& left) {
+    const auto part = static_cast<Number>(static_cast<double>(left) * share);
+    left -= part;
+    return part;
+  };
+  auto& [traffic, time, values_left] = costs;
+  Plan& plan = tensor().plan();
+  ++plan.progress().calls;
+  plan.totals().add({1,
+                     values().size(),
+                     {take(traffic.sent), take(traffic.received)},
+                     {take(time.total), take(time.encode), take(time.reduce), take(time.decode)}});
+  values_left -= count_;
+}
 
 void ListedTensor::open() {
   if (values_ == nullptr && count_ > 0) fail(Status::argument, "data is NULL");
@@ -56,8 +85,13 @@ ListedTensor::Verdict ListedTensor::look() const noexcept {
     if (!std::isfinite(largest)) return Verdict::not_finite;
     return fits_float(2.0 * tensor().team().size * static_cast<double>(largest)) ? Verdict::finite : Verdict::unknown;
   }
-  if (!kernels::all_finite(dtype(), values())) return Verdict::not_finite;
-  return is_exact || dtype() == DType::float64 ? Verdict::finite : Verdict::unknown;
+  if (!is_exact && size_of(dtype()) == 2) {
+    const double largest = largest_half(dtype(), values());
+    if (!std::isfinite(largest)) return Verdict::not_finite;
+    const double most = dtype() == DType::float16 ? 65504 : 0x1.fep127;
+    return 2.0 * tensor().team().size * largest <= most ? Verdict::finite : Verdict::unknown;
+  }
+  return kernels::all_finite(dtype(), values()) ? Verdict::finite : Verdict::not_finite;
 }
 
 void ListedTensor::scale(double factor) {

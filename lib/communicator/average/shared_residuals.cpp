@@ -5,7 +5,7 @@
 namespace gossamer {
 
 void SharedResiduals::hand_to(const AverageList& call, bool is_named) {
-  Owner next{fnv1a(reinterpret_cast<const char*>(call.places.data()), call.places.size_bytes()), 0};
+  Owner next{fnv1a(reinterpret_cast<const char*>(call.places.data()), std::span(call.places).size_bytes()), 0};
   for (const AverageList::Entry& entry : call.entries) {
     if (is_named || entry.slot->tensor->exact()) continue;
     next.second = fnv1a(reinterpret_cast<const char*>(&entry.data), sizeof entry.data, next.second);

@@ -95,7 +95,7 @@ GroupStatus Member::begin_step() {
   if (now.is_out) return now;
   step_ = now.step;
   note_progress(0);
-  transfer_.begin_step(*node_, now, training_.kept, *training_.comm);
+  transfer_.begin_step(*node_, now, training_);
   if (transfer_.any()) training_.log.transcribe();
   return now;
 }
@@ -133,7 +133,7 @@ bool Member::commit_step() {
     });
   }
   training_.log.commit();
-  transfer_.end_step(*node_, now, results_, *training_.comm);
+  transfer_.end_step(*node_, now, results_, training_);
   if (entered_ == now.view.number) training_.exchanged_between_steps.clear();
   return true;
 }
@@ -156,8 +156,12 @@ void Member::try_view(const GroupStatus& now, RetryPolicy& retries, FunctionRef<
   }
 }
 
-bool Member::regroup() {
+void Member::give_up_view() const {
   node_->with([&](LocalNode& node) { node.member().give_up_view(entered_); });
+}
+
+bool Member::regroup() {
+  give_up_view();
   RetryPolicy retries(training_.config.timeout_seconds);
   std::optional<bool> has_begun;
   while (!has_begun) {

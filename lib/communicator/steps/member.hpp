@@ -27,6 +27,8 @@ class Member {
   /// Before the first step: enters a new view. Returns whether a member of that view is in its first step, or this
   /// process has been left out.
   [[nodiscard]] bool regroup();
+  /// Makes the members enter another view, and build another team, before they end the present step.
+  void give_up_view() const;
   /// Says why the last view that has failed here made no sums.
   [[nodiscard]] const std::string& last_error() const noexcept { return last_error_; }
 

@@ -144,7 +144,9 @@ void Newcomer::arrive(Chunks& chunks) {
   is_awaited_ = chunks.front().is_awaited;
   lacks_followup_ = is_awaited_ && chunks.front().has_followup;
   members_ = static_cast<int>(chunks.size());
-  if (chunks.front().tensors) restore_tensors(StateTransfer::tensors_in(chunks, *training_.comm));
+  if (!chunks.front().tensors) return;
+  training_.lists.set_lists_of_steps(*training_.comm, StateTransfer::lists_in(chunks));
+  restore_tensors(StateTransfer::tensors_in(chunks, *training_.comm));
 }
 
 /// Returns the chunks that lead to the next step, or nothing if the transfer has become void.

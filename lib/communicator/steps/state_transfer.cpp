@@ -9,6 +9,13 @@ namespace gossamer {
 
 using group::GroupStatus;
 
+static auto fields(ArrayLists::ArrayShape& shape) {
+  return std::tie(shape.dtype, shape.is_exact, shape.rows, shape.columns);
+}
+static auto fields(ArrayLists::Description& list) {
+  return std::tie(list.model, list.shapes);
+}
+
 namespace {
 
 constexpr std::size_t kSmallState = 256 * 1024;  // bytes: up to this size the members wait while a newcomer gets it
@@ -70,7 +77,8 @@ StateTransfer::Audiences StateTransfer::audiences() const {
 
 /// When the members wait for some newcomers, the transfers to the others are about to become void.
 void StateTransfer::send(group::NodeThread& node, Audiences::value_type audience, const GroupStatus& now, Blob bytes,
-                         const Communicator& comm) {
+                         const Training& training) {
+  const Communicator& comm = *training.comm;
   auto& [transfer, to] = audience;
   const bool is_awaited = !now.admitted.empty();
   if (is_awaited) to = to & now.admitted;
@@ -88,12 +96,14 @@ void StateTransfer::send(group::NodeThread& node, Audiences::value_type audience
   if (chunk.has_followup) lacking_followup_[transfer] = to;
   if (is_awaited || (is_first && mixes)) {
     chunk.tensors = states_from(chunk.rank, chunk.ranks, comm, !is_first);
+    std::vector<ArrayLists::Description> lists = training.lists.lists_of_steps();
+    if (chunk.rank == 0) chunk.lists = group::pack(lists);
   }
   node.send_chunk(to, std::move(chunk));
 }
 
-void StateTransfer::begin_step(group::NodeThread& node, const GroupStatus& now, KeptMemory& kept,
-                               const Communicator& comm) {
+void StateTransfer::begin_step(group::NodeThread& node, const GroupStatus& now, Training& training) {
+  KeptMemory& kept = training.kept;
   drop_uninvited(now);
   const auto rank = static_cast<std::uint32_t>(now.rank);
   const auto ranks = static_cast<std::uint32_t>(now.view.members.size());
@@ -105,13 +115,13 @@ void StateTransfer::begin_step(group::NodeThread& node, const GroupStatus& now, 
   for (const group::NodeId newcomer : now.invited) {
     if (receivers_.try_emplace(newcomer, Receiver{transfer}).second) added.insert(newcomer);
   }
-  if (!added.empty()) send(node, {transfer, added}, now, kept.chunk(rank, ranks, KeptMemory::Blocks::all), comm);
+  if (!added.empty()) send(node, {transfer, added}, now, kept.chunk(rank, ranks, KeptMemory::Blocks::all), training);
 }
 
 /// A chunk begins with a hash of all results, by which the newcomer sees that members have written them alike. The
 /// member's own checksum and its part of the results follow.
 void StateTransfer::end_step(group::NodeThread& node, const GroupStatus& now, const StepLog::Results& results,
-                             const Communicator& comm) {
+                             const Training& training) {
   drop_uninvited(now);
   if (!any()) return;
   const auto border = [&](int rank) {
@@ -122,7 +132,7 @@ void StateTransfer::end_step(group::NodeThread& node, const GroupStatus& now, co
   const Bytes part = Bytes(results.bytes).subspan(border(now.rank), border(now.rank + 1) - border(now.rank));
   chunk.insert(chunk.end(), part.begin(), part.end());
   for (auto& [newcomer, receiver] : receivers_) receiver.result_bytes += results.bytes.size();
-  for (const auto& audience : audiences()) send(node, audience, now, chunk, comm);
+  for (const auto& audience : audiences()) send(node, audience, now, chunk, training);
 }
 
 bool StateTransfer::is_ready(Receiver& receiver, const group::JoinRequest& request, const Moment& moment) {
@@ -174,6 +184,10 @@ StateTransfer::JoinedResults StateTransfer::results_in(std::span<const group::Sn
     fail(Status::corrupt, "the members write their results in different ways");
   }
   return all;
+}
+
+std::vector<ArrayLists::Description> StateTransfer::lists_in(std::span<const group::SnapshotChunk> chunks) {
+  return group::unpack<std::vector<ArrayLists::Description>>(chunks.front().lists);
 }
 
 std::vector<CarriedTensor> StateTransfer::tensors_in(std::span<group::SnapshotChunk> chunks, const Communicator& comm) {

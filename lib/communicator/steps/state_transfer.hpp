@@ -3,8 +3,7 @@
 #include <limits>
 #include <map>
 
-#include "lib/communicator/steps/kept_memory.hpp"
-#include "lib/communicator/steps/step_log.hpp"
+#include "lib/communicator/steps/training.hpp"
 #include "lib/membership/group/node_thread.hpp"
 
 namespace gossamer {
@@ -15,7 +14,7 @@ namespace gossamer {
 class StateTransfer {
  public:
   /// Before a step: sends the kept memory to newcomers that are new among the invited.
-  void begin_step(group::NodeThread& node, const group::GroupStatus& now, KeptMemory& kept, const Communicator& comm);
+  void begin_step(group::NodeThread& node, const group::GroupStatus& now, Training& training);
   /// Ends the transfers of earlier views, and those to newcomers that some member has lost.
   void drop_uninvited(const group::GroupStatus& now);
   [[nodiscard]] bool any() const noexcept { return !receivers_.empty(); }
@@ -30,7 +29,7 @@ class StateTransfer {
   [[nodiscard]] group::NodeIds ready(const std::map<group::NodeId, group::JoinRequest>& requests, const Moment& moment);
   /// When the step has ended: sends its results to those who are still invited.
   void end_step(group::NodeThread& node, const group::GroupStatus& now, const StepLog::Results& results,
-                const Communicator& comm);
+                const Training& training);
 
   struct JoinedResults {
     Blob bytes;
@@ -38,6 +37,8 @@ class StateTransfer {
   };
   /// Joins the members' chunks of a step's results. Throws `corrupt` if they do not belong together.
   static JoinedResults results_in(std::span<const group::SnapshotChunk> chunks);
+  /// Returns the members' ArrayLists::lists_of_steps(), from chunks that have tensors. Throws `corrupt`.
+  static std::vector<ArrayLists::Description> lists_in(std::span<const group::SnapshotChunk> chunks);
   /// Returns the codecs and states of all tensors. The states refer to the chunks. Throws `corrupt`.
   static std::vector<CarriedTensor> tensors_in(std::span<group::SnapshotChunk> chunks, const Communicator& comm);
 
@@ -54,7 +55,7 @@ class StateTransfer {
   [[nodiscard]] Audiences audiences() const;
   [[nodiscard]] static bool is_ready(Receiver& receiver, const group::JoinRequest& request, const Moment& moment);
   void send(group::NodeThread& node, Audiences::value_type audience, const group::GroupStatus& now, Blob bytes,
-            const Communicator& comm);
+            const Training& training);
 
   std::map<group::NodeId, Receiver> receivers_;
   Audiences lacking_followup_;

@@ -89,18 +89,24 @@ void StepLog::begin() {
 /// Saves all states at once, since a model's tensors share a codec that works as soon as the last of them is posted.
 void StepLog::save_states(const Communicator& comm) {
   if (has_states_) return;
-  for (TensorSlot* const slot : comm.tensors().registered()) {
-    Copies& copies = copies_[slot];
-    copies.state = snapshot_of(*slot->tensor, copies.snapshot);
-    copies.lacks_gossip = true;
-    if (can_defer(*slot)) {
-      copies.of_gossip = Snapshot();
-    } else {
-      save_gossip(*slot);
-    }
-    slot->tensor->plan().state().is_edited = false;
-  }
+  for (TensorSlot* const slot : comm.tensors().registered()) save_state(*slot);
   has_states_ = true;
+}
+
+void StepLog::save_state(TensorSlot& slot) {
+  Copies& copies = copies_[&slot];
+  copies.state = snapshot_of(*slot.tensor, copies.snapshot);
+  copies.lacks_gossip = true;
+  if (can_defer(slot)) {
+    copies.of_gossip = Snapshot();
+  } else {
+    save_gossip(slot);
+  }
+  slot.tensor->plan().state().is_edited = false;
+}
+
+void StepLog::note_registration(std::span<TensorSlot* const> slots) {
+  for (TensorSlot* const slot : slots.first(has_states_ ? slots.size() : 0)) save_state(*slot);
 }
 
 void StepLog::save_gossip(const TensorSlot& slot) {
@@ -118,6 +124,11 @@ StepLog::Posted* StepLog::exchange_on(const TensorSlot& slot) {
 
 void StepLog::expect_no_exchange(const TensorSlot& slot) {
   if (exchange_on(slot) == nullptr) return;
+  if (slot.array) {
+    fail(Status::argument, "a list of model ", slot.array->model,
+         " with these shapes has been exchanged in this step, ",
+         "and has its result only after goss_step_end: pass all arrays in one call, or give each call its own model");
+  }
   fail(Status::argument, "'", slot.tensor->name(), "' has been exchanged in this step, and has its result only after ",
        "goss_step_end: call that first");
 }
@@ -148,6 +159,8 @@ void StepLog::post(const AverageList& list, Communicator::Form form, Fate fate) 
     if (fate == Fate::followed && data == nullptr && slot->tensor->shape().count() > 0) {
       fail(Status::argument, "the data of '", slot->tensor->name(), "' are NULL");
     }
+    // SharedResiduals may have given the tensor another residual since the step's first exchange.
+    if (list.of_arrays && has_states_ && slot->tensor->plan().state().is_edited) save_state(*slot);
     if (has_input(data)) save_input({*slot, {data, Op::mean}});
   }
   const auto average = std::make_shared<PostedAverage>(PostedAverage{list});
@@ -333,6 +346,7 @@ void StepLog::restore_input(const Posted& call) {
 void StepLog::commit() {
   for (const Posted& call : calls_) {
     const TensorSlot& slot = call.wanted.slot;
+    if (call.average && !call.error) call.average->set_total(call.average->total);
     if (!call.wanted.is_mix || slot.mix_mode == MixMode::apart) continue;
     if (call.error && slot.tensor->fragments() == nullptr) restore_input(call);  // Some fragments may have results.
     if (!call.error && call.wanted.is_deferred) slot.tensor->gossip()->commit();

@@ -29,6 +29,8 @@ class StepLog {
   void post(const AverageList& list, Communicator::Form form, Fate fate);
   /// Waits for the tensor's call, see Communicator::collect().
   void collect(TensorSlot& slot, ProgramStream* stream);
+  /// Takes note of tensors that have been registered within the step.
+  void note_registration(std::span<TensorSlot* const> slots);
   /// Forgets a tensor that is being destroyed.
   void forget(const TensorSlot& slot);
   /// Ends the calls that are under way, since they refer to this log. Their team fails.
@@ -50,7 +52,7 @@ class StepLog {
   void repeat();
   /// Puts the inputs back.
   void restore();
-  /// Ends the mixes in place, when all members have the step's results.
+  /// Ends the mixes in place and hands out the sums of weights, when all members have the step's results.
   void commit();
 
   struct Results {
@@ -99,6 +101,7 @@ class StepLog {
 
   Posted* exchange_on(const TensorSlot& slot);
   void save_states(const Communicator& comm);
+  void save_state(TensorSlot& slot);
   void save_gossip(const TensorSlot& slot);
   void restore_input(const Posted& call);
   void expect_no_exchange(const TensorSlot& slot);

@@ -19,9 +19,9 @@ Config with_secret(Config config) {
 
 }  // namespace
 
-Steps::Steps(std::unique_ptr<Communicator>& comm, const Config& config, const JobIdentity& job,
+Steps::Steps(std::unique_ptr<Communicator>& comm, ArrayLists& lists, const Config& config, const JobIdentity& job,
              std::unique_ptr<group::Attendance> attendance)
-    : training_{comm, with_secret(config)},
+    : training_{comm, lists, with_secret(config)},
       job_(job),
       attendance_(std::move(attendance)),
       options_{.seeds = group::Seeds(config.meet, job.family, attendance_->number(), job.port),
@@ -247,6 +247,16 @@ void Steps::post(const AverageList& list, Communicator::Form form) {
   post([&](StepLog::Fate fate) { training_.log.post(list, form, fate); });
 }
 
+/// To open shared memory is a collective call, which a death could cut short. So the members enter another view for
+/// that, at the end of the step, and make the step's calls there.
+std::span<TensorSlot* const> Steps::add_list(const ArrayLists::Description& list) {
+  const std::span<TensorSlot* const> slots = training_.lists.add_in_step(*training_.comm, list);
+  training_.log.note_registration(slots);
+  const Member* const member = std::get_if<Member>(&state_);
+  if (member != nullptr && training_.comm->team().host) try_or_leave([&] { member->give_up_view(); });
+  return slots;
+}
+
 /// If this process leaves the group here, the end of the step says so.
 void Steps::post(FunctionRef<void(StepLog::Fate)> to_log) {
   using Fate = StepLog::Fate;
@@ -306,6 +316,7 @@ void Steps::describe_program() {
   for (const char letter : training_.config.compared()) text += letter == ' ' ? '\n' : letter;
   text += "\n";
   for (const TensorSlot* const slot : training_.comm->tensors().registered()) {
+    if (slot->is_of_step()) continue;
     const Shape& shape = slot->tensor->shape();
     text += sentence("tensor '", slot->tensor->name(), "' of ", name_of(shape.dtype), ", dims");
     for (const std::size_t each : shape.dims) text += sentence(" ", each);

@@ -22,8 +22,8 @@ class Steps {
   };
 
   /// Begins to listen for other processes. `comm`: must outlive this object, which puts a newcomer's communicator
-  /// there. `attendance`: not null.
-  Steps(std::unique_ptr<Communicator>& comm, const Config& config, const JobIdentity& job,
+  /// there. So must `lists`, as far as steps are made. `attendance`: not null.
+  Steps(std::unique_ptr<Communicator>& comm, ArrayLists& lists, const Config& config, const JobIdentity& job,
         std::unique_ptr<group::Attendance> attendance);
   ~Steps();
   Steps(Steps&&) = delete;
@@ -58,6 +58,8 @@ class Steps {
   void post(const Exchange& wanted, Communicator::Form form);
   void post(const AverageList& list, Communicator::Form form);
   void collect(TensorSlot& slot, ProgramStream* stream) { training_.log.collect(slot, stream); }
+  /// Registers a list of arrays that first comes within this step.
+  std::span<TensorSlot* const> add_list(const ArrayLists::Description& list);
   /// An exchange between steps may be cut short, or a newcomer may make it alone. So if the members change before the
   /// next step has ended, a codec whose memory they must have alike begins anew.
   void note_exchange_between_steps(const TensorSlot& slot);

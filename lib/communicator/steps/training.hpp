@@ -3,6 +3,7 @@
 #include <memory>
 #include <set>
 
+#include "lib/communicator/average/array_lists.hpp"
 #include "lib/communicator/steps/kept_memory.hpp"
 #include "lib/communicator/steps/news.hpp"
 #include "lib/communicator/steps/step_log.hpp"
@@ -12,6 +13,7 @@ namespace gossamer {
 /// What the program has given to the library. It outlasts the process's times as a Newcomer and as a Member.
 struct Training {
   std::unique_ptr<Communicator>& comm;  ///< It is null until the process has founded or found a group.
+  ArrayLists& lists;
   Config config;
   KeptMemory kept{};
   StepLog log{};

@@ -7,7 +7,7 @@
 namespace gossamer::group {
 namespace {
 
-constexpr std::uint64_t kVersion = 23;  // It covers all that processes of a group say to each other.
+constexpr std::uint64_t kVersion = 24;  // It covers all that processes of a group say to each other.
 constexpr std::size_t kLongestFrame = 1024;
 
 enum Kind : std::uint32_t {

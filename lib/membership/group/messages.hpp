@@ -88,6 +88,7 @@ struct SnapshotChunk {
   bool is_awaited = false;  ///< The members wait for the newcomer before this step.
   /// The small blocks of the kept memory come next, as the chunk of the following step.
   bool has_followup = false;
+  Blob lists{};  ///< With `tensors`, rank 0 describes the lists of arrays that first came within steps.
 };
 
 struct Envelope {
@@ -120,7 +121,7 @@ inline auto fields(Leave& m) { return std::tie(m.view, m.progress, m.excused_fro
 inline auto fields(Begun& m) { return std::tie(m.step); }
 inline auto fields(TransferId& m) { return std::tie(m.view, m.step); }
 inline auto fields(TensorSnapshot& m) { return std::tie(m.codec, m.state, m.followed); }
-inline auto fields(SnapshotChunk& m) { return std::tie(m.transfer, m.step, m.rank, m.ranks, m.bytes, m.tensors, m.is_awaited, m.has_followup); }
+inline auto fields(SnapshotChunk& m) { return std::tie(m.transfer, m.step, m.rank, m.ranks, m.bytes, m.tensors, m.is_awaited, m.has_followup, m.lists); }
 inline auto fields(Envelope& m) { return std::tie(m.group, m.content); }
 // clang-format on
 

@@ -110,12 +110,14 @@ bool NetworkLevel::sums_on_board() const noexcept {
 Task NetworkLevel::all_reduce(SumRequest request, CallHeader header) {
   std::byte* const data = request.data;
   if (request.device) {
+    return_lent_residual();
     header.is_finite = request.device->is_finite;
   } else if (!exact()) {
     return_residual();
     // A linear codec passes over the whole tensor next, and gains more from the cache than from a batch.
     co_await call_.compute(state_.codec().linear() != nullptr ? 0 : setup_.shape.count(), [&] {
       const Stopwatch watch(call_.time.encode);
+      if (request.is_agreed) return sum_->take_finite(data);
       header.is_finite = sum_->can_take(data);
     });
   }
@@ -298,6 +300,7 @@ bool NetworkLevel::prepare_device(const DeviceAllocation& place) {
   const bool has_kernels =
       algorithm == Algorithm::pipeline || algorithm == Algorithm::stepwise || algorithm == Algorithm::linear;
   if (!has_kernels || failed_place_) return false;
+  return_lent_residual();
   if (const std::string_view obstacle = DeviceSum::obstacle(setup_.shape, state_); !obstacle.empty()) {
     if (team.rank == 0) team.warn_of_copy(call_.name(), setup_.shape.count(), obstacle);
     return false;
@@ -338,11 +341,27 @@ std::optional<DeviceData> NetworkLevel::look_on_device(const std::byte* data, co
   }
 }
 
+// ---- Where the residual is ------------------------------------------------------------------------------------------
+
+void NetworkLevel::lend_residual(const std::shared_ptr<void>& owner, float* place) {
+  if (lent_residual_.get() == place) return;
+  return_residual();
+  std::ranges::copy(state_.residual, place);
+  lent_residual_ = {owner, place};
+}
+
+void NetworkLevel::return_lent_residual() noexcept {
+  if (const std::shared_ptr<float> lent = std::move(lent_residual_))
+    std::copy_n(lent.get(), state_.residual.size(), state_.residual.begin());
+}
+
 void NetworkLevel::return_residual() {
+  return_lent_residual();
   if (device_sum_) device_sum_->return_residual();
 }
 
 void NetworkLevel::mirror_residual() {
+  return_lent_residual();
   if (device_sum_) device_sum_->mirror_residual();
 }
 

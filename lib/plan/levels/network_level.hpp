@@ -68,7 +68,9 @@ class NetworkLevel {
   void try_device_again();
   /// See Plan::look_on_device().
   std::optional<DeviceData> look_on_device(const std::byte* data, const DeviceAllocation& place);
-  /// Moves the residual to the state, if the device has it.
+  /// Moves the residual to `place`, unless it is there. It stays there until it is needed.
+  void lend_residual(const std::shared_ptr<void>& owner, float* place);
+  /// Moves the residual to the state, if the device has it or it is lent.
   void return_residual();
   /// Copies the residual to the state instead.
   void mirror_residual();
@@ -94,6 +96,7 @@ class NetworkLevel {
   Task compare_while_summing(const SumRequest& request, CallHeader mine, double mean, bool& summed);
   Task join_with_zeros(double mean);
   Task undo(Task& sum, const Snapshot& before, std::byte* data);
+  void return_lent_residual() noexcept;
   void give_up_device(const DeviceAllocation& place, const Error& cause);
 
   Call& call_;
@@ -106,6 +109,7 @@ class NetworkLevel {
   std::unique_ptr<Summation> uncompressed_;       // It exists only while all-reduces go uncompressed.
   std::unique_ptr<DeviceSum> device_sum_;         // It is null before the first data in device memory.
   std::optional<DeviceAllocation> failed_place_;  // While it is set, data are copied to the host instead.
+  std::shared_ptr<float> lent_residual_;          // Unless it is null, the state's residual is out of date.
   int calls_until_trial_ = 0;
   std::optional<CallHeader> last_sum_;  // Between far hosts, all ranks have agreed on this call last.
 };

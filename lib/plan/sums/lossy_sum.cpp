@@ -16,6 +16,10 @@ bool LossySum::can_take(const std::byte* data) {
   return kernels::all_finite(dtype_, {data, count * size_of(dtype_)});
 }
 
+void LossySum::take_finite(const std::byte* data) {
+  if (dtype_ == DType::float32) look({reinterpret_cast<const float*>(data), shape_.count()});
+}
+
 Task LossySum::run(Call& call, std::byte* data, double mean, SumContext context) {
   if (dtype_ == DType::float32) {
     co_await sum_floats(call, {reinterpret_cast<float*>(data), shape_.count()}, static_cast<float>(mean), context);

@@ -16,6 +16,7 @@ class LossySum : public Summation {
   LossySum(const Shape& shape, TensorState& state, bool needs_copy = true);
 
   [[nodiscard]] bool can_take(const std::byte* data) final;
+  void take_finite(const std::byte* data) final;
   Task run(Call& call, std::byte* data, double mean, SumContext context) override;
   [[nodiscard]] bool exact() const noexcept final { return false; }
   [[nodiscard]] std::size_t memory_bytes() const noexcept override { return staged_.size() * sizeof(float); }

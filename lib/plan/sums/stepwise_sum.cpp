@@ -12,13 +12,12 @@ namespace {
 // Only exact plans measure densities. After this number of calls under other plans, a call takes an exact one.
 constexpr std::uint32_t kStale = 32;
 
-/// Then the sweeps convert a tensor of another type than float32.
-bool is_fused(const TensorState& state) noexcept {
+}  // namespace
+
+bool StepwiseSum::is_fused(const TensorState& state) noexcept {
   const ReductionPlan& plan = state.plans.front();
   return state.plans.size() == 1 && reducer_kind(*plan.codec->stepwise(), plan.gathered) == ReducerKind::fused;
 }
-
-}  // namespace
 
 StepwiseSum::StepwiseSum(const SumRanks& ranks, const Shape& shape, TensorState& state)
     : LossySum(shape, state, !is_fused(state) || kernels::needs_floats(shape.dtype)), dimensions_(ranks.summed()) {

@@ -20,6 +20,9 @@ class StepwiseSum final : public LossySum {
  public:
   StepwiseSum(const SumRanks& ranks, const Shape& shape, TensorState& state);
 
+  /// Whether fused kernels do the codec's work. They also convert a tensor of another type than float32.
+  [[nodiscard]] static bool is_fused(const TensorState& state) noexcept;
+
   Task run(Call& call, std::byte* data, double mean, SumContext context) override;
   [[nodiscard]] bool chooses() const noexcept override { return state_.plans.size() > 1; }
   void choose(const Measured& all) override;

@@ -30,6 +30,8 @@ class Summation {
   /// Before the ranks agree on run(): whether the codec can take this rank's values. A lossy one takes no NaN and no
   /// Inf. Changes neither `data` nor the residual, but may keep what run() needs to know of them.
   [[nodiscard]] virtual bool can_take(const std::byte* /*data*/) { return true; }
+  /// In place of can_take(), for values that are known to be finite.
+  virtual void take_finite(const std::byte* /*data*/) {}
   /// Bytes of a rank's data that all ranks get when they agree on a call, by take_shown().
   [[nodiscard]] virtual std::size_t shown_bytes() const noexcept { return 0; }
   /// After that, before run(): the data of all ranks, valid until the next call.

@@ -227,6 +227,84 @@ TEST_CASE("what compressed sums and means of arrays lack is in the residuals of 
   }
 }
 
+TEST_CASE("short compressed arrays share messages, and each keeps its own scales, residual and counts") {
+  const Shapes shapes = {{nullptr, GOSS_FLOAT32, 1, 1031},  {nullptr, GOSS_FLOAT64, 67, 31},
+                         {nullptr, GOSS_FLOAT32, 1, 7},     {nullptr, GOSS_FLOAT32, 1, 16384},
+                         {nullptr, GOSS_FLOAT32, 1, 16411}, {nullptr, GOSS_FLOAT32, 1, 1279},
+                         {nullptr, GOSS_FLOAT16, 1, 2003},  {nullptr, GOSS_BFLOAT16, 3, 512}};
+  // A scale that two arrays shared would round the smaller array to zero.
+  const std::array scales = {1e6, 1e-6, 1.0, 1e3, 1.0, 1e-9, 1.0, 1e12};
+  constexpr int kCalls = 4;
+  for (const int ranks : {1, 2, 5}) {
+    for (const auto& [keys, bound] : {std::pair("codec=int8 node=off", 0.03),
+                                      {"codec=int4 node=off", 0.3},
+                                      {"codec=bf16:ef=on", 0.02},
+                                      {"codec=int8:dense_calls=2 transport=tcp node=off", 0.03}}) {
+      const auto size = static_cast<std::size_t>(ranks);
+      std::vector<std::vector<std::vector<std::byte>>> results(size);
+      std::vector<std::vector<std::vector<double>>> lacking(size);
+      on_ranks(ranks, sentence("log=error ", keys), [&, bound = bound](int rank, goss_comm* comm) {
+        auto& lacks = lacking[static_cast<std::size_t>(rank)];
+        for (const goss_array& each : shapes) lacks.emplace_back(each.rows * each.columns);
+        for (int call = 0; call < kCalls; ++call) {
+          const Weights weights = call % 2 == 0 ? Weights(size, 1) : unequal(ranks);
+          List list(shapes, rank, call, weights[static_cast<std::size_t>(rank)]);
+          for (std::size_t i = 0; i < shapes.size(); ++i) {
+            std::vector<double> scaled(list.values[i].size());
+            for (std::size_t j = 0; j < scaled.size(); ++j) scaled[j] = list.values[i][j] * scales[i];
+            list.values[i] = TypedValues(shapes[i].dtype, scaled);
+            list.arrays[i].data = list.values[i].data();
+          }
+          ok(list.reduce(comm, GOSS_MEAN), "goss_allreduce_arrays");
+          const std::vector<std::vector<double>> wanted = plain_results(shapes, weights, call, GOSS_MEAN);
+          for (std::size_t i = 0; i < shapes.size(); ++i) {
+            double error = 0;
+            for (std::size_t j = 0; j < wanted[i].size(); ++j) {
+              const double lack = wanted[i][j] - list.values[i][j] / scales[i];
+              error += lack * lack / static_cast<double>(wanted[i].size());
+              lacks[i][j] += lack;
+            }
+            expect(std::sqrt(error) < bound, "array ", i, " has the error ", std::sqrt(error), " in call ", call);
+          }
+          results[static_cast<std::size_t>(rank)] = list.bytes();
+        }
+        const std::vector<goss_tensor*> tensors = List(shapes, rank, 0).tensors(comm);
+        for (std::size_t i = 0; i < shapes.size(); ++i) {
+          const std::vector<float> residual = residual_of(tensors[i], lacks[i].size());
+          for (std::size_t j = 0; j < residual.size(); ++j) lacks[i][j] -= residual[j] / scales[i];
+          expect(stats_of(tensors[i]).calls == kCalls, "array ", i, " counts ", stats_of(tensors[i]).calls, " calls");
+        }
+      });
+      INFO(ranks, " ranks, ", std::string(keys));
+      CHECK(std::ranges::count(results, results.front()) == ranks);
+      // The mean of the residuals is what the results lack. Results of 16 bits are rounded once more.
+      for (std::size_t i = 0; i < 6; ++i) {
+        double largest = 0;
+        for (std::size_t j = 0; j < lacking.front()[i].size(); ++j) {
+          double sum = 0;
+          for (const auto& lacks : lacking) sum += lacks[i][j];
+          largest = std::max(largest, std::abs(sum) / ranks);
+        }
+        CHECK(largest < 1e-5);
+      }
+    }
+  }
+}
+
+TEST_CASE("a thousand short compressed arrays send hardly more than one long array") {
+  on_ranks(2, "transport=tcp node=off codec=int8 log=error", [](int rank, goss_comm* comm) {
+    const auto sent_by = [&](const Shapes& shapes) {
+      ok(List(shapes, rank, 0).reduce(comm, GOSS_MEAN), "the first call");
+      const std::uint64_t before = stats_of(comm).bytes_sent;
+      ok(List(shapes, rank, 1).reduce(comm, GOSS_MEAN), "the second call");
+      return static_cast<double>(stats_of(comm).bytes_sent - before);
+    };
+    const double ratio =
+        sent_by(Shapes(1000, {nullptr, GOSS_FLOAT32, 1, 1024})) / sent_by({{nullptr, GOSS_FLOAT32, 1000, 1024}});
+    expect(std::abs(ratio - 1) < 0.002, "the short arrays send ", ratio, " times the bytes");
+  });
+}
+
 TEST_CASE("a run that loads the states of its lists goes on with the same bits, in whatever order it meets them") {
   for (const char* granularity : {"tensor", "model"}) {
     const std::string config = sentence(kHosts, "codec=topk:ratio=0.1 granularity=", granularity);
@@ -580,7 +658,7 @@ TEST_CASE("a new list does not disturb another thread's barriers and registratio
   });
 }
 
-TEST_CASE("a step refuses a list of arrays by name, and takes the list's tensors") {
+TEST_CASE("a step takes a list of arrays or its tensors, and new lists are refused between steps") {
   const std::string config = sentence("on_failure=shrink patience=20 meet=127.0.0.1 node=off granularity=model ",
                                       "codec=int8 log=error job=", random_token());
   ThreadGroup group(3);
@@ -593,10 +671,14 @@ TEST_CASE("a step refuses a list of arrays by name, and takes the list's tensors
       const std::array data = {list.arrays[0].data, list.arrays[1].data};
       goss_step step{};
       ok(goss_step_begin(comm.get(), &step), "goss_step_begin");
-      fails(list.reduce(comm.get(), GOSS_MEAN), GOSS_ERR_UNSUPPORTED, {"goss_allreduce_arrays", "goss_average"},
-            "a step");
+      fails(List({}, rank, 0).reduce(comm.get(), GOSS_MEAN), GOSS_ERR_UNSUPPORTED, {"without arrays"}, "no arrays");
       ok(goss_average(2, tensors.data(), data.data(), &list.mine, &list.all), "goss_average");
+      List same(kLayer, rank, 0);
+      fails(same.reduce(comm.get(), GOSS_MEAN), GOSS_ERR_ARGUMENT, {"its own model"}, "a list twice");
+      ok(same.reduce(comm.get(), GOSS_MEAN, 1), "a list in a step");
+      expect(std::isnan(same.all.weight), "the total is ", same.all.weight, " before the step has ended");
       ok(goss_step_end(comm.get()), "goss_step_end");
+      expect(same.all.weight == 3 - call, "the list's total is ", same.all.weight);
       expect(list.all.weight == 3 - call && std::abs(list.all.loss - 1) < 1e-9, "the total is ", list.all.weight);
     }
     if (rank == 2) return;

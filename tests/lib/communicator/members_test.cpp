@@ -255,6 +255,59 @@ TEST_CASE("a newcomer gets kept memory of any length and the members' codec, and
   }
 }
 
+TEST_CASE("lists of arrays that first come within steps outlast a departure, and newcomers learn them") {
+  // The members wait for a newcomer of the short model, and a newcomer of the long one follows them.
+  for (const std::size_t count : {std::size_t{1031}, std::size_t{70001}}) {
+    for (const char* keys : {"codec=int8 node=off", "codec=int8 node=on", "codec=int4 granularity=model", ""}) {
+      INFO(count, " values, ", std::string(keys));
+      const std::string config = shrinking(keys);
+      constexpr std::size_t kShort = 1279;
+      ThreadGroup founders(3);
+      std::latch has_left(1);
+      std::vector<std::vector<float>> models(4, std::vector<float>(count + 3 * kShort));
+      run_ranks(4, [&](int rank) {
+        if (rank == 3) has_left.wait();
+        CommHandle comm = rank == 3 ? join(config) : make_comm(founders, rank, config);
+        std::vector<float>& model = models[static_cast<std::size_t>(rank)];
+        char together = 0;
+        ok(goss_comm_keep(comm.get(), "model", model.data(), model.size() * sizeof(float)), "goss_comm_keep");
+        ok(goss_comm_keep(comm.get(), "together", &together, 1), "goss_comm_keep");
+        while (together < 4) {
+          const goss_step step = begin(comm.get());
+          if (rank == 2 && step.number == 2) {
+            comm.reset();
+            return has_left.count_down();
+          }
+          // All ranks have the same gradient, so that its mean is known whoever takes part.
+          const std::vector<float> gradient = gradient_of(step.number, model.size());
+          std::vector<float> data = gradient;
+          const std::array<goss_array, 4> arrays = {{{data.data(), GOSS_FLOAT32, 1, kShort},
+                                                     {&data[kShort], GOSS_FLOAT32, 1, kShort},
+                                                     {&data[2 * kShort], GOSS_FLOAT32, 1, kShort},
+                                                     {&data[3 * kShort], GOSS_FLOAT32, 1, count}}};
+          const goss_samples mine{2, 0.5};
+          goss_samples all{};
+          // Model 1 first comes in the step of the departure, and behind a call that has been made.
+          ok(goss_allreduce_arrays(comm.get(), 7, 3, &arrays[1], GOSS_MEAN, &mine, &all), "the list of each step");
+          if (step.number % 3 == 2)
+            ok(goss_allreduce_arrays(comm.get(), 1, 1, arrays.data(), GOSS_MEAN, nullptr, nullptr), "the rare list");
+          ok(goss_step_end(comm.get()), "goss_step_end");
+          const int size = goss_comm_size(comm.get());
+          expect(step.rank < 0 || all.weight == 2 * size, "the total is ", all.weight, " in step ", step.number);
+          expect(all.loss == 0.5, "the loss is ", all.loss);
+          for (std::size_t i = 0; i < data.size(); ++i) {
+            if (std::abs(data[i] - gradient[i]) > 1) expect(false, "a mean of ", data[i], " for ", gradient[i]);
+            model[i] += data[i];
+          }
+          if (step.number > 2 && size == 3) ++together;
+        }
+      });
+      CHECK(models[0] == models[1]);
+      CHECK(models[0] == models[3]);
+    }
+  }
+}
+
 TEST_CASE("the transcript of a sum is the same on all ranks, short, and gives the result") {
   for (const char* codec :
        {"int8", "int4", "bf16", "efsign", "qsgd", "topk:ratio=0.05", "powersgd", "topk:ratio=0.05,reduce=allgather"}) {

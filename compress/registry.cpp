@@ -79,9 +79,10 @@ struct AddedCodecs {
 
 constexpr Key kReduce = {"reduce", "steps",
                          "how payloads are summed. steps: each hop forms a sum. allgather: every rank's payload goes "
-                         "to every rank. auto: the way that sends least"};
+                         "to every rank. auto: whichever sends fewer bytes"};
 
-constexpr Key kDenseCalls = {"dense_calls", "0", "the first so many all-reduces go uncompressed, 0 to 1000000000"};
+constexpr Key kDenseCalls = {"dense_calls", "0",
+                             "the number of initial all-reduces that stay uncompressed, 0 to 1000000000"};
 
 Options options_for(const CodecEntry& entry, const Spec& spec) {
   return Options("codec " + std::string(entry.name), spec, keys_of(entry));

@@ -69,7 +69,7 @@ std::vector<Item> codec_items() {
     items.push_back({std::string(entry.name), std::string(entry.summary), keys_of(entry)});
     if (can_be_gathered(*make_codec(entry.name, {DType::float32, {64, 64}}).codec)) continue;
     std::ranges::find(items.back().keys, "reduce", &Key::name)->meaning =
-        "each hop forms a sum, under steps and under auto. allgather is refused";
+        "steps and auto both sum at each hop. allgather is refused";
   }
   return items;
 }

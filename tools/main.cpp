@@ -145,7 +145,7 @@ void add_run(CLI::App& app, PerfOptions& options) {
 
 void add_step(CLI::App& app, PerfOptions& options) {
   auto* step = add_number(app, "--step", options.step_seconds, seconds("1ms", "1h"),
-                          "time training steps that compute for so long. Shows when each gradient arrives, with and "
+                          "time training steps with this compute time. Shows when each gradient arrives, with and "
                           "without priority for the first layers")
                    ->needs(app.get_option("--tensors"))
                    ->group("Run");
@@ -194,7 +194,7 @@ void add_advise(CLI::App& app, AdviseOptions& options) {
          "the model whose gradients the ranks exchange: resnet50, or a number of weights such as 125M, 7B or 1.5e9")
       ->required();
   add_number(app, "--step", options.step_seconds, seconds("1us", "1000000s"),
-             "time for which a rank computes in a step. Adds advice on outer steps");
+             "compute time of a step. Adds advice on outer steps");
   auto* ranks =
       add_number(app, "--ranks", options.ranks, counts(1, 65536),
                  "start this many processes here, without mpirun; with --link: the number of ranks to predict for");
@@ -206,7 +206,7 @@ void add_advise(CLI::App& app, AdviseOptions& options) {
   add_number(app, "--hosts", options.hosts, counts(1, 65536),
              "the number of hosts to predict for. By default each rank has its own host")
       ->needs(link);
-  add_number(app, "--latency", options.latency_us, microseconds("0", "1000s"), "latency of the supposed links")
+  add_number(app, "--latency", options.latency_us, microseconds("0", "1000s"), "latency of the links to predict for")
       ->needs(link);
   app.add_flag("--json", options.json, "one JSON object instead of text");
   add_transport_speed(app, options.transport_speed)->needs(link);
@@ -294,8 +294,8 @@ CLI::App* add_simulate(CLI::App& parent, SimulateOptions& options) {
              "one or more sizes of a float32 tensor, of at most 4G. The default is 8 and 1M");
   app.add_option(
       "--codec-speed", options.codec_speeds,
-      "rate at which a rank's processor gets through the tensor in a call, such as 2GB/s. The word measured takes one "
-      "core of this machine. Give one value, or a value for each codec. By default arithmetic takes no time");
+      "rate at which a rank's processor encodes and decodes the tensor in a call, such as 2GB/s. The word measured "
+      "takes one core of this machine. Give one value, or a value for each codec. By default arithmetic takes no time");
   app.add_option("--config", options.config, "more configuration, as \"key=value key=value\"");
   app.option_defaults()->group("Run");
   add_number(app, "-n,--iterations", options.iterations, counts(1, 1000000),
@@ -327,10 +327,9 @@ const CLI::App* add_perf_command(CLI::App& app, PerfOptions& options) {
 }
 
 const CLI::App* add_advise_command(CLI::App& app, AdviseOptions& options) {
-  CLI::App* advise =
-      app.add_subcommand("advise",
-                         "Say what configuration to write for a model, and why, by measured or given links. Ranks come "
-                         "from mpirun, torchrun or --ranks.");
+  CLI::App* advise = app.add_subcommand("advise",
+                                        "Recommend a configuration for a model, from measured or given links. Ranks "
+                                        "come from mpirun, torchrun or --ranks.");
   add_advise(*advise, options);
   add_examples(*advise, {"gossamer advise --model 125M --ranks 8 --link 1Gbps --latency 5ms --step 300ms",
                          "mpirun --host node1,node2 gossamer advise --model 7B"});
@@ -395,7 +394,7 @@ int run(int argc, char** argv) {
   const CLI::App* simulate = add_simulate(app, simulate_options);
 
   CLI::App* preload =
-      app.add_subcommand("preload", "Print the path of the library by which an unmodified MPI program uses Gossamer");
+      app.add_subcommand("preload", "Print the path of the library to preload into an unmodified MPI program");
   std::string mpi;
   preload->add_option("MPI", mpi, "openmpi, mpich, or abi for the standard ABI of MPI 5")->required();
   add_examples(*preload, {"mpirun -x LD_PRELOAD=$(gossamer preload openmpi) ./program"});

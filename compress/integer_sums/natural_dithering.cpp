@@ -8,7 +8,7 @@ namespace {
 
 constexpr std::array kNaturalDitheringKeys = {
     Key{"levels", "4", "the levels of each sign, 1 to 7. The levels are 1, 1/2, … 2^(1-levels) of the norm"},
-    Key{"bucket", "512", "so many values share a norm, 1 to 1048576. 0: the whole tensor"},
+    Key{"bucket", "512", "values per norm, 1 to 1048576. 0: the whole tensor"},
     Key{"norm", "max", "what scales a bucket: max, the largest |x|, or l2"},
 };
 

@@ -8,7 +8,7 @@ namespace {
 
 constexpr std::array kQsgdKeys = {
     Key{"bits", "4", "the bits of a code, 2 to 8. Each sign has 2^(bits-1) - 1 levels"},
-    Key{"bucket", "512", "so many values share a norm, 1 to 1048576. 0: the whole tensor"},
+    Key{"bucket", "512", "values per norm, 1 to 1048576. 0: the whole tensor"},
     Key{"norm", "max", "what scales a bucket: max, the largest |x|, or l2, as in the paper's analysis"},
     Key{"coding", "auto",
         "how codes are written. planes: all codes are equally long. elias: Elias codes where they are shorter. auto: "

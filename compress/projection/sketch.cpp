@@ -101,7 +101,7 @@ Task Sketch::run(VectorSums& ranks, Chunk tensor, StepContext context) {
 constexpr std::int64_t kMostInOption = std::numeric_limits<std::int32_t>::max();
 
 constexpr std::array kSketchKeys = {
-    Key{"k", "0", "so many elements are kept, 1 to 2147483647. 0: a thousandth of the elements"},
+    Key{"k", "0", "the number of elements kept, 1 to 2147483647. 0: a thousandth of the elements"},
     Key{"rows", "5", "the rows of the sketch: an odd number from 1 to 15. An estimate is the median over the rows"},
     Key{"columns", "0", "columns of the sketch, 1 to 2147483647; 0: ten for each element that is kept"},
     Key{"oversample", "4", "candidates for each element that is kept, 1 to 100: their exact values are exchanged"},

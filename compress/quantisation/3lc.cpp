@@ -16,7 +16,7 @@ using ternary::kGroup;
 
 constexpr std::array kThreeLcKeys = {
     Key{"sparsity", "1.0",
-        "the scale is so many times the largest magnitude, 1 to 1.99. A larger scale gives more zeros"},
+        "the scale as a multiple of the largest magnitude, 1 to 1.99. A larger scale gives more zeros"},
 };
 
 constexpr double kMostSparse = 1.99;  // from 2 on, the largest value would become zero, too

@@ -10,7 +10,7 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kDettmers8Keys = {
-    Key{"block", "2048", "so many values share one scale, 1 to 1048576"},
+    Key{"block", "2048", "values per scale, 1 to 1048576"},
 };
 
 /// Codes of the dynamic tree. Body, see BlockCodec: the largest magnitude of each block, one byte per value.

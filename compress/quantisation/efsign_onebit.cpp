@@ -10,10 +10,10 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kEfsignKeys = {
-    Key{"block", "0", "so many values share one scale, 0 to 1048576. 0: all values of a chunk"},
+    Key{"block", "0", "values per scale, 0 to 1048576. 0: all values of a chunk"},
 };
 constexpr std::array kOnebitKeys = {
-    Key{"block", "0", "so many values share two means, 0 to 1048576. 0: all values of a chunk"},
+    Key{"block", "0", "values per pair of means, 0 to 1048576. 0: all values of a chunk"},
 };
 
 /// EF-SignSGD (Karimireddy et al., "Error feedback fixes SignSGD and other gradient compression schemes", ICML 2019):

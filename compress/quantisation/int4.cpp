@@ -9,7 +9,7 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kInt4Keys = {
-    Key{"block", "256", "so many values share eight scales, a multiple of 64 up to 1048576"},
+    Key{"block", "256", "values per eight scales, a multiple of 64 up to 1048576"},
 };
 
 /// Payload: u64 count, u32 block, the Int4Steps of each block, the codes of compress/kernels/int4.hpp.

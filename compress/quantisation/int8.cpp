@@ -10,7 +10,7 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kInt8Keys = {
-    Key{"block", "256", "so many values share one scale, 1 to 1048576"},
+    Key{"block", "256", "values per scale, 1 to 1048576"},
     Key{"rounding", "nearest", "the rounding: nearest, or stochastic, which has no bias"},
     Key{"reduce", "steps",
         "how payloads are summed. steps: each hop adds values and encodes them again. integer: the ranks share scales, "

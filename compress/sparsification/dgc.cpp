@@ -76,7 +76,7 @@ constexpr Key kDgcKeys[] = {
     {"clip", "0", "the largest norm of the gradient. Each of n ranks clips to clip / sqrt(n). 0 clips nothing"},
     {"nesterov", "off", "whether the momentum is Nesterov's: on or off"},
     {"masking", "on", "elements that are sent lose their momentum: on or off"},
-    {"warmup", "0", "the kept share falls from a quarter to the ratio during so many calls, 0 to 1000000000"},
+    {"warmup", "0", "calls during which the kept share falls from a quarter to the ratio, 0 to 1000000000"},
     kValuesKey,
     kIndicesKey,
 };

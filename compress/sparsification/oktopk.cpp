@@ -208,7 +208,7 @@ class OkTopK final : public SparseUnion, public Balanced {
 
 constexpr Key kOktopkKeys[] = {
     kRatioKey,
-    {"period", "32", "a threshold serves so many calls, 1 to 1000000"},
+    {"period", "32", "calls that reuse a threshold, 1 to 1000000"},
     kValuesKey,
     kIndicesKey,
 };

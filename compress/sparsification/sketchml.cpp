@@ -21,7 +21,7 @@ constexpr std::size_t kGroupHeader = sizeof(std::uint32_t) + 1 + sizeof(std::uin
 
 constexpr std::array kSketchmlKeys = {
     kRatioKey,
-    Key{"buckets", "256", "a value may take so many magnitudes: a multiple of 8 from 8 to 1024"},
+    Key{"buckets", "256", "the number of quantile buckets: a multiple of 8 from 8 to 1024"},
 };
 
 std::size_t bit_bytes(std::size_t count, unsigned bits) noexcept {

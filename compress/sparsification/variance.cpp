@@ -97,7 +97,7 @@ std::unique_ptr<TensorCodec> make_variance(const Options& options, const Shape& 
 
 CodecEntry variance_entry() noexcept {
   return {.name = "variance",
-          .summary = "the sums of gradients that have outgrown their variance, with their positions",
+          .summary = "accumulated gradients that are large relative to their variance, with their positions",
           .error_feedback = true,
           .for_each_rank = true,
           .error = 1,

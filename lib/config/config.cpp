@@ -26,30 +26,30 @@ constexpr std::array<std::string_view, 3> kEncryptWords = {"", " encrypt=on", " 
 // The eight common keys come first, and the others follow by topic.
 constexpr std::array kKeys = {
     Key{"codec", "identity",
-        "The codec of every tensor that names no codec, such as int8 or topk:ratio=0.01. auto chooses by the measured "
-        "links and cores. Without this key outer steps take int4."},
+        "The default codec of all tensors, such as int8 or topk:ratio=0.01. auto chooses by the measured links and "
+        "cores. If unset, outer steps use int4."},
     Key{"every", "1",
-        "With every=N only each Nth call of goss_mix exchanges, and the other calls count local steps. An integer from "
-        "1. Above 1 it means outer steps, unless a graph or a method is named. All-reduces and goss_push ignore it."},
+        "The number of goss_mix calls, or local steps, per exchange: at least 1. A value above 1 selects outer steps, "
+        "unless a graph or a method is named. All-reduces and goss_push ignore it."},
     Key{"timeout", "30",
-        "A call fails when a rank has not answered for so many seconds. Above 0, and at most 1000000. Without this key "
-        "a rank that lives gets 1800 seconds, and the default bounds only the start and the network."},
+        "Seconds that a call waits for another rank: above 0, at most 1000000. If unset, the default applies only to "
+        "startup and the network, and a peer that is alive gets 1800 seconds."},
     Key{"on_failure", "fail",
-        "Fault tolerance. fail: a rank's death ends the communicator. continue: gossip goes on among the survivors. "
-        "shrink: steps go on among the survivors, and processes may join."},
+        "Fault tolerance. fail: a rank's death ends the communicator. continue: the survivors keep gossiping. shrink: "
+        "the survivors keep training, and new processes may join."},
     Key{"secret_file", "",
         "A file of mode 0600 with the job's secret. If empty, the text in GOSSAMER_SECRET, or else an automatic "
         "secret. none: anybody may take part in the job."},
     Key{"interface", "",
         "The network device or RDMA port, such as eth0, ib0 or mlx5_0:1. A rank listens only at a named IP device. If "
-        "empty, the RDMA ports that work, or else the device over which the ranks have met."},
+        "empty, the RDMA ports that work, or else the device used for the rendezvous."},
     Key{"report", "off",
         "Where rank 0 writes the report when the communicator is destroyed: stderr, stdout, a file, or off. A file "
         "whose name ends in .json gets JSON. json: JSON on stderr."},
     Key{"log", "warn", "What goes to stderr: error, warn, info or debug."},
     Key{"purpose", "auto",
-        "Which defaults the other keys get. outer: those of outer steps. gossip: those of gossip. auto: the other keys "
-        "decide."},
+        "Selects the defaults of the other keys. outer: for outer steps. gossip: for gossip. auto: inferred from the "
+        "keys that are set."},
     Key{"topology", "",
         "Which ranks exchange messages, such as torus:4x8. If empty, a ring, but a torus for all-reduces between more "
         "than 32 hosts. goss_mix then takes a graph that suits its method."},
@@ -58,26 +58,26 @@ constexpr std::array kKeys = {
         "the round trip decides. off: only neighbours connect."},
     Key{"node", "auto",
         "Which tensors the ranks of a host first sum in shared memory. on: all tensors. off: no tensor. auto: "
-        "uncompressed tensors, and with several hosts also compressed tensors. A number K is like on, with at most K "
-        "ranks in a sum."},
+        "uncompressed tensors, and with several hosts also compressed tensors. A number K is like on, in groups of at "
+        "most K ranks."},
     Key{"caches", "auto",
         "How a host with many ranks splits its sum. auto: above 16 ranks, the ranks that share a cache sum first. off: "
-        "no split. With a number K, each K ranks sum first."},
+        "no split. With a number K, groups of K ranks sum first."},
     Key{"transport", "auto", "What carries the messages: auto, ucx, tcp or mpi. inproc is for ranks that are threads."},
     Key{"min_compress", "1024", "Tensors with fewer elements stay uncompressed. An integer from 0."},
     Key{"seed", "0", "The seed for random rounding, random indices, warm starts and random graphs. An integer from 0."},
     Key{"granularity", "tensor",
-        "Which tensors travel together. tensor: each tensor alone. bundle: all uncompressed tensors of up to 4096 "
-        "float32 elements. model: all tensors with the same lossy codec. Calls on such tensors end together, so start "
-        "all of these calls before you wait."},
+        "Which tensors are fused. tensor: no fusion. bundle: all uncompressed tensors of up to 4096 float32 elements. "
+        "model: all tensors with the same lossy codec. Calls on fused tensors complete together, so start them all "
+        "before you wait."},
     Key{"threads", "auto",
-        "How many threads compress a large tensor, 1 to 1024. The thread that moves the messages counts, too. auto: "
-        "the rank's share of the cores, but at most 8."},
+        "Threads that compress a large tensor, including the progress thread: 1 to 1024. auto: the rank's share of the "
+        "cores, but at most 8."},
     Key{"progress", "thread",
         "Who advances the calls. thread: a thread of the library. polling: only the program, inside goss_ functions."},
     Key{"device", "auto",
-        "What happens to data in GPU memory. auto: such data are accepted. host: they are accepted, but the library "
-        "plans for host memory. off: they are an error on every rank."},
+        "Whether data may be in GPU memory. auto: accepted. host: accepted, but the library optimises for host memory. "
+        "off: an error on every rank."},
     Key{"message_kib", "256",
         "The size in KiB of a large tensor's messages, 4 to 65536. Larger messages need fewer kernel launches on a "
         "GPU."},
@@ -85,54 +85,52 @@ constexpr std::array kKeys = {
         "What NaN or Inf in an input does. error: every rank gets an error. pass: uncompressed tensors may carry such "
         "values. spread: the result of an all-reduce is NaN on all ranks, so that a loss scaler skips the step."},
     Key{"max_norm_ratio", "none",
-        "A sum is refused, as for NaN, if one rank's largest value is more than so many times that of the other ranks. "
-        "An outer step leaves such a rank out. A number above 2. none: sums only warn, and outer steps take 1000."},
+        "If one rank's largest value exceeds the others' by this factor (above 2), a sum fails as for NaN, and an "
+        "outer step excludes that rank. none: sums only warn, and outer steps use 1000."},
     Key{"empty_loss", "inf",
         "The mean loss if no rank has samples. inf: +Inf, which no test for convergence accepts. zero: 0."},
     Key{"deadlock_check", "on",
-        "on: ranks that wait for each other in different calls fail within seconds. off: they wait until the timeout, "
-        "for programs in which a new thread may yet make the missing call."},
+        "Deadlock detection. on: ranks that wait for each other in different calls fail within seconds. off: they wait "
+        "until the timeout, in case a new thread makes the missing call."},
     Key{"trace", "",
         "With trace=FILE each rank writes a timeline of its calls to FILE.RANK.json, in Chrome's trace format."},
     Key{"outer", "none",
         "The outer optimiser, which takes a step at each exchange of goss_mix: none, adaptive, iso, nesterov, slowmo "
         "or bmuf."},
     Key{"every_from", "0",
-        "With every_from=T each of the first T calls of goss_mix exchanges, and every= applies after these calls. An "
-        "integer from 0."},
+        "The number of initial goss_mix calls that all exchange, before every= applies. An integer from 0."},
     Key{"period", "none",
-        "A rank has so many seconds for every= local steps. A slower rank leaves out the rest. Above 0, and at most "
-        "1000000."},
+        "Time limit in seconds for every= local steps: above 0, at most 1000000. A slower rank skips its remaining "
+        "steps."},
     Key{"fragments", "1",
-        "Under mixing=mean the model is cut into so many parts, 1 to 64. The parts are exchanged in turn, each once in "
-        "every= calls."},
+        "Under mixing=mean, the number of parts of the model, 1 to 64. They are exchanged in turn, each once in every= "
+        "calls."},
     Key{"late", "0",
-        "Under mixing=mean, average and push-sum an exchange runs in the background, and its result is applied so many "
-        "calls of goss_mix later. At most every= divided by fragments=."},
+        "The number of goss_mix calls that an exchange overlaps before its result is applied: at most every= divided "
+        "by fragments=. Needs mixing=mean, average or push-sum."},
     Key{"mixing", "average", "The gossip method of goss_mix, such as mean or choco:gamma=auto."},
     Key{"weights", "auto",
         "The rule for the weights of a gossip graph's edges: auto, metropolis, uniform, out-uniform, max-degree, "
-        "laplacian, lazy or given. Without this key a fixed graph gets lazy weights."},
+        "laplacian, lazy or given. If unset, a fixed graph gets lazy weights."},
     Key{"staleness", "auto",
-        "In asynchronous gossip, goss_pull waits if this rank is more than so many pushes ahead of a rank that sends "
-        "to it: an integer from 0, or none. With auto the bound is 1, but a rank that lags for half a second is left "
-        "behind."},
+        "How many pushes a rank may be ahead of an in-neighbour before goss_pull waits: an integer from 0, or none. "
+        "auto: 1, but the wait ends after half a second."},
     Key{"meet", "",
-        "Under on_failure=shrink a process looks for the group at these hosts, such as node1,node[2-4]:29600. A file "
-        "may stand here, too: your own list of hosts, or a new file that the members write. If empty, MASTER_ADDR and "
-        "Slurm's nodes. In goss_pool_attach, the place of the study."},
+        "The rendezvous of on_failure=shrink, or of the study in goss_pool_attach: hosts such as "
+        "node1,node[2-4]:29600, a file that lists hosts, or a new file that the members write. If empty, a group uses "
+        "MASTER_ADDR and Slurm's nodes."},
     Key{"patience", "0.1",
-        "Under on_failure=shrink a member that sends no heartbeat for so many seconds is left out. 0.01 to 3600. Busy "
+        "Under on_failure=shrink, the seconds without a heartbeat after which a member is excluded: 0.01 to 3600. Busy "
         "hosts and bad links need more than the default."},
     Key{"quorum", "half",
-        "How many members can go on under on_failure=shrink. majority: more than half. half: also exactly half, if "
+        "How many members must remain under on_failure=shrink. majority: more than half. half: also exactly half, if "
         "closed connections prove the other members dead."},
     Key{"encrypt", "auto",
-        "Whether data go by TLS. auto: those that go by TCP, except between private addresses under a secret that rank "
-        "0 has drawn. on: always, which rules out RDMA, UCX and MPI between hosts. off: never."},
+        "Whether traffic uses TLS. auto: all TCP traffic, except between private addresses with a secret that rank 0 "
+        "has generated. on: always, which rules out RDMA, UCX and MPI between hosts. off: never."},
     Key{"job", "",
-        "The job's name in goss_comm_create_env. Ranks of another job are turned away. If empty, the name that "
-        "torchrun, Slurm or mpirun gives the job."},
+        "The job's name in goss_comm_create_env. Ranks of another job are rejected. If empty, the name that torchrun, "
+        "Slurm or mpirun gives the job."},
     Key{"bootstrap", "auto",
         "How ranks meet in goss_comm_create_env. tcp: at MASTER_ADDR. pmix: through Open MPI's launcher. pmi: through "
         "MPICH's launcher. auto: tcp if MASTER_ADDR or RANK is set, and otherwise through the launcher."},

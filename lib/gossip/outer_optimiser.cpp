@@ -73,12 +73,12 @@ OuterRule adaptive(const Options& options, int ranks) {
 }
 
 constexpr std::array kOuters = {
-    OuterEntry{"none", "the exchange's result is the model", {}, none},
+    OuterEntry{"none", "no outer optimiser: the exchange's result is the model", {}, none},
     OuterEntry{"slowmo", "slow momentum over exchanges (SlowMo)", kSlowMoKeys, slowmo},
     OuterEntry{"bmuf", "block momentum, by the number of ranks (BMUF)", kBmufKeys, bmuf},
     OuterEntry{"nesterov", "Nesterov's momentum over exchanges (DiLoCo)", kNesterovKeys, nesterov},
-    OuterEntry{"iso", "Nesterov's momentum after each matrix has got a flat spectrum (IsoLoCo)", kIsoKeys, iso},
-    OuterEntry{"adaptive", "iso with a step that finds its own size for each array", kAdaptiveKeys, adaptive},
+    OuterEntry{"iso", "Nesterov's momentum on the orthogonalised delta of each matrix (IsoLoCo)", kIsoKeys, iso},
+    OuterEntry{"adaptive", "iso with an adaptive step size for each array", kAdaptiveKeys, adaptive},
 };
 
 }  // namespace

@@ -64,10 +64,11 @@ def row(left: str, description: str, facts: str = "") -> list[str]:
 def subcommand_parts(gossamer: pathlib.Path, name: str) -> Iterator[str]:
     summary, usage, sections = read_help(gossamer, name)
     yield f"## gossamer {name}"
-    yield markup.code(usage, "sh", "the form of the command")
+    if "Positionals" in sections:
+        yield markup.code(usage, "sh", "the form of the command")
     yield markup.paragraph(prose(markup.sentence(summary)))
     examples = "\n".join(line for (line,) in sections.pop("Examples"))
-    yield markup.code(examples, "sh", "the test tools.command runs those that need no mpirun")
+    yield markup.code(examples, "sh", "tools.command runs those without mpirun")
     for title, options in sections.items():
         if title not in ("Options", "Positionals"):
             yield f"### {title}"

@@ -76,22 +76,28 @@ def fields(definition: Definition) -> Iterator[str]:
         yield markup.paragraph(", ".join(field for field, _ in rows) + ".")
 
 
-def method_parts(owner: str, methods: dict[str, Function]) -> Iterator[str]:
-    """A table of the methods with a short docstring, and a section for each other method."""
+def method_parts(owner: str, methods: dict[str, Function], shown: dict[Function, str]) -> Iterator[str]:
+    """A table of the methods with a short docstring, and a section for each other method. `shown` has the class under
+    which a method of this module stands, so that a class that inherits it only refers to that class."""
     rows, sections = [], []
+    inherited: dict[str, list[str]] = {}
     for name, function in methods.items():
+        if shown.setdefault(function, owner) != owner:
+            inherited.setdefault(shown[function], []).append(f"`{name}`")
+            continue
         call = f"`{name}`" if is_property(function) else f"`{name}({', '.join(parameters(function, False))})`"
         text = ast.get_docstring(function) or ""
         if len(text) <= LONGEST_ROW and not any(each.startswith("- ") for each in docstrings.parts(function, function)):
             rows.append([call, markup.escaped(text)])
         else:
             sections += [f"#### {owner}.{markup.escaped(name)}", *function_parts(name, function)]
+    rows += [[", ".join(names), f"As in `{other}`."] for other, names in inherited.items()]
     if rows:
         yield markup.table(["method", "what it does"], rows)
     yield from sections
 
 
-def class_parts(name: str, definition: Definition, package: Package) -> Iterator[str]:
+def class_parts(name: str, definition: Definition, package: Package, shown: dict[Function, str]) -> Iterator[str]:
     assert isinstance(definition.node, ast.ClassDef)
     methods = package.methods(definition)
     constructor = methods.get("__init__")
@@ -104,7 +110,8 @@ def class_parts(name: str, definition: Definition, package: Package) -> Iterator
     yield from fields(definition)
     public = {key: each for key, each in methods.items() if key == "__call__" or not key.startswith("_")}
     # A method without a docstring is for a framework, such as a callback's on_train_begin.
-    yield from method_parts(name, {key: each for key, each in public.items() if ast.get_docstring(each) or not bases})
+    for_users = {key: each for key, each in public.items() if ast.get_docstring(each) or not bases}
+    yield from method_parts(name, for_users, shown)
 
 
 def module_parts(module: str, package: Package) -> Iterator[str]:
@@ -118,11 +125,13 @@ def module_parts(module: str, package: Package) -> Iterator[str]:
         public = {name: each for name, each in public.items() if name not in package.public("gossamer")}
     public = {name: public[name] for name in [*MAIN, *public] if name in public}
     links = (f"[`{name}`]({markup.anchor(f'{module}.{name}')})" for name in public)
-    yield markup.paragraph(f"The module has {', '.join(links)}.")
+    if len(public) > 2:
+        yield markup.paragraph(f"The module has {', '.join(links)}.")
+    shown: dict[Function, str] = {}
     for name, definition in public.items():
         yield f"### {module}.{markup.escaped(name)}"
         if definition and isinstance(definition.node, ast.ClassDef):
-            yield from class_parts(name, definition, package)
+            yield from class_parts(name, definition, package, shown)
         elif definition and isinstance(definition.node, Function):
             yield from function_parts(name, definition.node)
 

@@ -21,8 +21,8 @@ class Registry(NamedTuple):
 INTRODUCTION = """This page lists everything that a configuration can name, with defaults and valid values.
 `gossamer info --all` prints the same for the version that you have installed. n is the number of ranks.
 
-A *configuration* is a text of `key=value` words with blanks between them. Some of its values are *specs*. A spec is a
-name, which may be followed by a colon and *options*, with commas between them:
+A *configuration* is a string of space-separated `key=value` pairs. Some values are *specs*: a name, optionally followed
+by a colon and comma-separated *options*.
 
 ```config
 codec=topk:ratio=0.05,values=fp16 topology=hypercube timeout=60
@@ -31,7 +31,7 @@ codec=topk:ratio=0.05,values=fp16 topology=hypercube timeout=60
 KEYS = """Most jobs need only the first eight keys. The environment variable `GOSSAMER_<KEY>` overrides a key of the
 program's [configuration](../configuration.md)."""
 
-AFTER_KEYS = """If ranks differ in a key that is marked "yes", they get `GOSS_ERR_MISMATCH`, which names that key.
+AFTER_KEYS = """If ranks differ in a key marked "yes", they get `GOSS_ERR_MISMATCH`, which names that key.
 Ranks that differ in `job`, `bootstrap` or `port` do not find each other at all."""
 
 #: Whether a key must be the same on all ranks, where the answer is not "yes". See Config::common().
@@ -164,7 +164,7 @@ def registry_parts(registry: Registry, entries: list[Entry]) -> Iterator[str]:
     yield registry.introduction
     common = common_options(entries)
     if common:
-        yield "All of these specs have the following options. The tables below repeat such an option where it differs."
+        yield "All of these specs have the following options, which the tables below repeat only where they differ."
         rows = ([with_default(each), prose(markup.sentence(each["meaning"]))] for each in common)
         yield markup.table(["option with its default", "meaning"], rows)
     starts = [i for i, entry in enumerate(entries) if i == 0 or entry["name"] in FAMILIES]
@@ -197,6 +197,8 @@ def parts(gossamer: pathlib.Path) -> Iterator[str]:
         yield from registry_parts(registry, info[registry.member])
     yield f"## {RULES_HEADING}"
     yield markup.paragraph(RULES)
-    rules = [*info["rules"], *python_rules()]
-    rows = ([f"`{rule['refuses']}`", prose(rule["first"]), prose(rule["second"])] for rule in rules)
-    yield markup.table(["refused call", "feature", "other feature"], rows)
+    conflicts: dict[tuple[str, str], list[str]] = {}
+    for rule in [*info["rules"], *python_rules()]:
+        conflicts.setdefault((rule["refuses"], rule["first"]), []).append(prose(rule["second"]))
+    rows = ([f"`{call}`", prose(feature), "; ".join(others)] for (call, feature), others in conflicts.items())
+    yield markup.table(["refused call", "feature", "conflicts with"], rows)

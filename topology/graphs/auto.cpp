@@ -15,7 +15,7 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kAutoKeys = {
-    Key{"bytes", "1048576", "the choice is for all-reduces of so many bytes after compression. An integer from 1"},
+    Key{"bytes", "1048576", "the all-reduce size to optimise for, in bytes after compression. An integer from 1"},
 };
 
 constexpr std::size_t kMostComplete = 64;    // most ranks for which `complete` is a candidate

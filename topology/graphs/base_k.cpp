@@ -19,7 +19,7 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kBaseKKeys = {
-    Key{"k", "1", "a rank has at most so many neighbours in a round. An integer from 1"},
+    Key{"k", "1", "the most neighbours that a rank has in a round. An integer from 1"},
 };
 
 using Nodes = std::span<const std::size_t>;

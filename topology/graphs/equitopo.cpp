@@ -17,7 +17,7 @@ constexpr std::array kEquitopoKeys = {
     Key{"M", "0",
         "the number of random shifts. 0: 4 ln n, rounded up. A round then about halves the ranks' differences"},
     Key{"eta", "0.5", "share of the exchange in a round of OD and OU: a number in (0, 1]"},
-    Key{"rounds", "0", "the rounds of OD and OU repeat after so many rounds. 0: after M rounds"},
+    Key{"rounds", "0", "the period of OD and OU, in rounds. 0: after M rounds"},
 };
 
 // Size and weights of the graph that the options ask for.

@@ -8,7 +8,7 @@ namespace gossamer {
 namespace {
 
 constexpr std::array kMatchingKeys = {
-    Key{"rounds", "0", "the partners repeat after so many rounds. 0: twice log2 n, rounded up"},
+    Key{"rounds", "0", "rounds after which the partners repeat. 0: twice log2 n, rounded up"},
 };
 
 // In each round the ranks are paired at random; if their number is odd, one stays alone. As in randomised gossip: Boyd,

@@ -70,15 +70,15 @@ class Average(Tensors):
     """A function from this rank's gradients to their mean over all ranks: `average(gradients)`. With
     `average(gradients, weights)` the call also checks that all ranks still have the same weights.
 
-    All ranks make the function together, and call it equally often. What the codecs remember is outside of JAX's
-    arrays: save `state_dict()` with the weights.
+    All ranks make the function together, and call it equally often. The codec state is outside of JAX's arrays: save
+    `state_dict()` with the weights.
 
     comm: the communicator, whose codec compresses the gradients.
     weights: a tree of arrays that is the same on all ranks, or a tree of jax.ShapeDtypeStruct. Each leaf becomes a
     tensor that is named by its path, such as "layers/0/kernel".
-    codecs: overrides the codec for leaves by name, as in {"embedding/*": "topk:ratio=0.01"}. The first pattern that
-    fits counts.
-    name: stands before the paths. A second tree on the same communicator needs another name.
+    codecs: overrides the codec for leaves by name, as in {"embedding/*": "topk:ratio=0.01"}. The first matching pattern
+    wins.
+    name: a prefix of the paths. A second tree on the same communicator needs another name.
     """
 
     def __init__(
@@ -133,7 +133,7 @@ class Average(Tensors):
         return leaves
 
     def state_dict(self) -> dict[str, Any]:
-        """Returns what the codecs remember on this rank after all steps so far. Each rank saves its own state."""
+        """Returns this rank's codec state after all steps so far. Each rank saves its own state."""
         jax.effects_barrier()
         return super().state_dict()
 

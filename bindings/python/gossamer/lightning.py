@@ -22,8 +22,8 @@ class Outer(strategy.Outer, DDPStrategy):
 
     Args:
         config: Settings as text, as for `gossamer.torch.Outer`.
-        local: The names of parameters, buffers and layers that stay each rank's own.
-        keep: Further objects that a flush makes alike, as for `gossamer.torch.Outer`.
+        local: The names of parameters, buffers and layers that stay local to each rank.
+        keep: Further objects that a flush synchronises, as for `gossamer.torch.Outer`.
         options: Further arguments of Lightning's `DDPStrategy`, such as `timeout`.
 
     Attributes:

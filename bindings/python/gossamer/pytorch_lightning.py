@@ -14,17 +14,6 @@ __all__ = ["Outer"]
 
 
 class Outer(strategy.Outer, DDPStrategy):
-    """The same strategy as `gossamer.lightning.Outer`, for a `pytorch_lightning.Trainer`.
-
-    Args:
-        config: Settings as text, as for `gossamer.torch.Outer`.
-        local: The names of parameters, buffers and layers that stay each rank's own.
-        keep: Further objects that a flush makes alike, as for `gossamer.torch.Outer`.
-        options: Further arguments of Lightning's `DDPStrategy`, such as `timeout`.
-
-    Attributes:
-        outer: The `gossamer.torch.Outer` while `fit` runs, and otherwise None.
-        stats: The `gossamer.Stats` of the last `fit` that has ended.
-    """
+    """`gossamer.lightning.Outer`, with the same arguments and attributes, for a `pytorch_lightning.Trainer`."""
 
     _package = pytorch_lightning

@@ -3,8 +3,8 @@
     state = gossamer.torch.State(ddp.module, "codec=int8")
     ddp.register_comm_hook(state, gossamer.torch.hook)
 
-`Outer` takes local steps with an exchange now and then, in place of DistributedDataParallel, and `Gossip` mixes models
-with neighbours. `Group` goes on when ranks die and join. `ShardedState` is for models that `fully_shard` has
+`Outer` takes local steps with periodic exchanges, in place of DistributedDataParallel, and `Gossip` mixes models
+with neighbours. `Group` keeps training when ranks die and join. `ShardedState` is for models that `fully_shard` has
 sharded.
 
 Importing this module also makes torch.distributed.init_process_group("gossamer") work, as PyTorch 2 does by itself.
@@ -80,8 +80,8 @@ class State(Stateful):
         config: Settings as text (docs/configuration.md).
         group: The process group of the DistributedDataParallel. The default is all ranks.
         codecs: Codecs by the names of parameters, as `{"*.embedding.weight": "topk:ratio=0.01", "*": "int8"}`. The
-            first pattern that fits counts. Other parameters get the codec in `config`. A parameter whose shape the
-            codec does not take goes uncompressed.
+            first matching pattern wins. Other parameters get the codec in `config`. A parameter whose shape the codec
+            does not take goes uncompressed.
         weighted: Whether the ranks call `set_weight` in each step. All ranks must pass the same value.
 
     Attributes:
@@ -135,7 +135,7 @@ class State(Stateful):
         self._has_pass_ended = True
 
     def state_dict(self) -> dict[str, Any]:
-        """Returns what the codecs remember on this rank, for a checkpoint. Each rank saves its own state."""
+        """Returns this rank's codec state, for a checkpoint. Each rank saves its own state."""
         return {tensor.name: tensor._save(tensor_room) for tensor in self._tensors.values()}
 
     def load_state_dict(self, state: StateDict) -> None:

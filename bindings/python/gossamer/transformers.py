@@ -40,8 +40,8 @@ class Outer(TrainerCallback):
     Args:
         trainer: The Trainer that gets this callback.
         config: Settings as text, as for `gossamer.torch.Outer`.
-        local: The names of parameters, buffers and layers that stay each rank's own.
-        keep: Further objects that a flush makes alike, as for `gossamer.torch.Outer`.
+        local: The names of parameters, buffers and layers that stay local to each rank.
+        keep: Further objects that a flush synchronises, as for `gossamer.torch.Outer`.
 
     Attributes:
         outer: The `gossamer.torch.Outer` while a training runs, and otherwise None.

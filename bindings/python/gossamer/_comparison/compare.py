@@ -62,8 +62,8 @@ def compare_codecs(
     or a list or an iterator of gradients. The table then says what it leaves out.
     codecs: their specs. None stands for all codecs with their defaults, also those of `register_codec`.
     ranks: the size of the ring.
-    calls: so many all-reduces show what error feedback does.
-    sample: so many values of each gradient are compared. None stands for about a million on eight ranks. Time and
+    calls: the number of all-reduces, which shows the effect of error feedback.
+    sample: the number of values compared in each gradient. None stands for about a million on eight ranks. Time and
     memory grow with this number, up to the model's size.
     """
     if not (isinstance(ranks, int) and 2 <= ranks <= 256):

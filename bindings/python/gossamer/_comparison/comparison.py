@@ -18,13 +18,13 @@ class CodecFigures(NamedTuple):
     cannot give is NaN."""
 
     codec: str  # The spec.
-    bytes: float  # A rank sends so many bytes in a call, on average.
-    ratio: float  # An uncompressed ring sends so many times more bytes.
+    bytes: float  # The mean bytes that a rank sends in a call.
+    ratio: float  # The compression ratio, against an uncompressed ring.
     error: float  # The error of a single call's mean.
     lasting_error: float  # The error of the sum of all calls' means, which error feedback lowers.
     residual: str  # "none", "bounded", "grows" or "explodes".
     residual_size: float  # The norm of the last residual, divided by that of a gradient.
-    speed: float  # One core encodes and decodes so many GB of gradients in a second.
+    speed: float  # The GB/s of gradients that one core encodes and decodes.
     failure: str = ""  # Why the codec has no further figures.
 
 

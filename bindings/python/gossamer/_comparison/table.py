@@ -73,7 +73,7 @@ class CodecTable(list[CodecFigures]):
     guide come first, and then your own. Printing the list shows the table and its notes.
 
     Attributes:
-        front: The codecs of the best front. No other codec has both fewer bytes and a smaller lasting error.
+        front: The codecs on the Pareto front: no other codec has both fewer bytes and a smaller lasting error.
         own: The codecs that come from `register_codec`.
         notes: Sentences on how the figures were found, and what they leave out.
         figure: A figure of matplotlib with the error over the bytes, or None if matplotlib is not installed.

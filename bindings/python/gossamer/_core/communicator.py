@@ -62,7 +62,7 @@ class Neighbours(NamedTuple):
 
 
 class Step(NamedTuple):
-    """A step of a training whose members come and go."""
+    """A step of fault-tolerant training."""
 
     number: int  # The number of the step.
     batch: int  # The number of a batch that no other rank and no other step gets.
@@ -228,8 +228,8 @@ class Comm(Closing):
         return tensor
 
     def tensors(self, likes: Mapping[str, Any], *, codec: Optional[str] = None) -> dict[str, Tensor]:
-        """Registers a tensor for each named array, in the time of a single registration. All ranks pass the same names,
-        shapes and types, in the same order."""
+        """Registers a tensor for each named array, in one collective call. All ranks pass the same names, shapes and
+        types, in the same order."""
         if not hasattr(likes, "items"):
             refuse(f"likes is {kind_of(likes)}: pass a dict of arrays by their names")
         return self._register({name: (form_like(like), codec) for name, like in likes.items()})
@@ -247,8 +247,8 @@ class Comm(Closing):
         """Registers a tensor of which each rank owns some rows, on all ranks and in the same order.
 
         like, shape, dtype: describe the whole tensor.
-        rows: this rank owns so many rows, after those of the ranks before it. None: the rows are divided evenly, and
-        the first ranks get the rows that are left over.
+        rows: the number of rows that this rank owns, in rank order. None: an even split, in which the first ranks get
+        the remainder.
         """
         form = View(0, dtype, _shape(shape)) if like is None else form_like(like)
         if rows is None:
@@ -288,13 +288,13 @@ class Comm(Closing):
 
         row: the arrays of one sample, such as `inputs[0], targets[0]`. Only their types and shapes count. In a stream,
         the first dimension of a `Varying` array differs from row to row.
-        capacity: this rank keeps up to so many rows. A rank with the capacity 0 only gives rows.
+        capacity: the most rows that this rank keeps. A rank with the capacity 0 only gives rows.
         keep: "uniform" keeps a uniform sample of all rows that have come, and "newest" keeps the newest rows. In a
         stream, "until_taken" keeps each row until `Pool.take` hands it out.
         stream: lets each rank deal at its own speed. The next arguments are only for streams (docs/streams.md).
         when_full: a giver whose queue is full can "wait" for room, or "drop" the oldest rows.
-        queue_rows: a giver's queue holds so many rows. 0 stands for 16 MiB, or the rows of one deal.
-        min_rows: a trainer's deal waits until the trainer keeps so many rows.
+        queue_rows: the length of a giver's queue. 0 stands for 16 MiB, or the rows of one deal.
+        min_rows: a trainer's deal waits until it holds this many rows.
         model: on the ranks that call `Pool.publish` or `Pool.fetch`: an array like the model, a module of PyTorch, or
         the type `bytes` for files of any size.
         capacity_bytes: bounds the rows of varying size that a trainer keeps. 0: the trainers of a host share a quarter
@@ -392,7 +392,7 @@ class Comm(Closing):
         return target
 
     def iallreduce(self, array: Any, op: str = "sum", *, codec: Optional[str] = None, out: Any = None) -> Request:
-        """Starts `allreduce`, and returns a `Request`. Any number of these calls may be under way."""
+        """Starts `allreduce`, and returns a `Request`. Any number of these calls may be in flight."""
         target = array if out is None else out
         source, result = self._pair(array, target)
         request = Request(self, target)
@@ -454,7 +454,7 @@ class Comm(Closing):
             library.goss_free(self._handle, memory)
 
     def keep(self, name: str, array: Any) -> None:
-        """Names an array of any type that all members have alike between steps, under `on_failure=shrink`
+        """Registers an array of any type that is identical on all members between steps, under `on_failure=shrink`
         (docs/members.md). A newcomer's array gets the members' values."""
         if is_staged_tensor(array):
             copier, size = copier_of(flat_memory(array)), array.numel() * array.element_size()
@@ -485,7 +485,7 @@ class Comm(Closing):
         check(status)
 
     def regroup(self) -> bool:
-        """Connects the survivors anew, after a call before the first step has raised `PeerError`. End such calls with
+        """Reconnects the survivors after a call before the first step has raised `PeerError`. End such calls with
         `barrier`. Returns False if all survivors are to repeat them, and True if the first step is due."""
         self._end_requests()
         has_begun = ctypes.c_int()
@@ -495,7 +495,7 @@ class Comm(Closing):
         return bool(has_begun.value)
 
     def set_step(self, step: int) -> None:
-        """Says in which of its own steps the program is. The lines about long waits and members then name that step."""
+        """Sets the step number that log messages about long waits and members show."""
         check(library.goss_comm_set_step(self._handle, step))
 
     def barrier(self) -> None:
@@ -546,7 +546,7 @@ class Comm(Closing):
         return report_of(self._handle)
 
     def close(self) -> None:
-        """Waits for requests, ends the tensors, and leaves the other ranks in order."""
+        """Waits for requests, closes the tensors, and disconnects cleanly."""
         if not self._handle:
             return
         if sys.exc_info()[1] is not None:
@@ -567,8 +567,8 @@ class Comm(Closing):
         return max(self.rank, 0)
 
     def mix_dropped(self) -> bool:
-        """Whether an outer step has left this rank out since the last time that it asked, because its model had blown
-        up. Clear the optimiser's momentum then."""
+        """Whether an outer step has excluded this rank since the last call, because its model had blown up. If so,
+        clear the optimiser's momentum."""
         dropped = ctypes.c_int()
         self._check(library.goss_mix_dropped(self._handle, ctypes.byref(dropped)))
         return bool(dropped.value)
@@ -695,7 +695,7 @@ class Tensor(Closing):
         return self._comm._posted(request, status)
 
     def mix(self, array: Any) -> Any:
-        """Makes one gossip round with the neighbours, by the communicator's method (docs/gossip.md)."""
+        """Runs one gossip round with the neighbours, by the communicator's method (docs/gossip.md)."""
         self._call(library.goss_mix, array)
         return array
 
@@ -708,9 +708,9 @@ class Tensor(Closing):
         return self._comm._posted(request, status)
 
     def mix_mean(self, array: Any, *, out: Any = None) -> Any:
-        """Replaces the array by the exact mean of all ranks' models, weighted under push-sum. With `out` that array
-        gets the mean, and the training stays as it is. Under `on_failure=continue` the ranks that live count. Under
-        `mixing=mean` a call without `out` is a flush, which passes the codec. All ranks call this together."""
+        """Replaces the array by the exact mean of all ranks' models, weighted under push-sum. With `out`, that array
+        gets the mean and training is unaffected. Under `on_failure=continue` the survivors count. Under `mixing=mean` a
+        call without `out` is a flush, which passes the codec. All ranks call this together."""
         result = array if out is None else out
         model, place = self._comm._pair(array, result)
         expect_like(self.name, self._form, place)
@@ -737,8 +737,8 @@ class Tensor(Closing):
         return bool(due.value)
 
     def mix_steps(self) -> int:
-        """Returns the steps that mixes have counted. Under `period=` these include the steps that this rank has left
-        out."""
+        """Returns the steps that mixes have counted. Under `period=` these include the steps that this rank has
+        skipped."""
         steps = ctypes.c_uint64()
         self._comm._check(library.goss_mix_steps(self._handle, ctypes.byref(steps)))
         return steps.value
@@ -760,20 +760,20 @@ class Tensor(Closing):
         return weight.value
 
     def residual(self, out: Any) -> Any:
-        """Copies what error feedback has kept back into a float32 array."""
+        """Copies the residual of error feedback into a float32 array."""
         place = view(out)
         expect_like(self.name, View(0, "float32", self.shape), place)
         self._comm._end_call(library.goss_tensor_residual(self._handle, place.address), place)
         return out
 
     def set_residual(self, residual: Any) -> None:
-        """Replaces what error feedback has kept back by a float32 array."""
+        """Replaces the residual of error feedback by a float32 array."""
         place = view(residual, written=False)
         expect_like(self.name, View(0, "float32", self.shape), place)
         self._comm._check(library.goss_tensor_set_residual(self._handle, place.address))
 
     def save(self) -> bytes:
-        """Returns what the codec remembers, for a checkpoint. Each rank has its own state."""
+        """Returns this rank's codec state, for a checkpoint."""
         return self._save(bytes)
 
     def load(self, state: Any) -> None:
@@ -785,7 +785,7 @@ class Tensor(Closing):
         self._comm._check(status)
 
     def reset(self) -> None:
-        """Forgets what the codec remembers. All ranks call this."""
+        """Clears the codec state. All ranks call this."""
         self._comm._check(library.goss_tensor_reset(self._handle))
 
     def set_priority(self, priority: int) -> None:
@@ -798,7 +798,7 @@ class Tensor(Closing):
         return _stats(self._comm, library.goss_tensor_stats, self._handle)
 
     def close(self) -> None:
-        """Waits for the tensor's request, and ends the tensor on this rank."""
+        """Waits for the tensor's request, and frees the tensor on this rank."""
         if self._handle:
             self._comm._end_requests(self)
             library.goss_tensor_destroy(self._handle)

@@ -33,7 +33,7 @@ os.register_at_fork(after_in_child=_begin_in_child)
 class Chunk(NamedTuple):
     """The part of a tensor that a codec's function gets. The values follow each other in row-major order."""
 
-    offset: int  # The tensor has so many values before the chunk.
+    offset: int  # The index of the chunk's first value in the tensor.
     count: int  # type: ignore[assignment]  # The number of values.
     shape: tuple[int, ...]  # The shape of the whole tensor.
     seed: int  # A seed for `encode`, which differs between ranks, calls and chunks. `decode` gets 0.
@@ -95,8 +95,8 @@ def register_codec(
     thread_safe: bool = False,
 ) -> None:
     """Adds a codec to this process, which a configuration can then name (docs/contributing/extending.md). All ranks
-    must register the codec before they make a communicator. A second codec of the same name serves the later tensors,
-    and all later calls without a tensor.
+    must register the codec before they make a communicator. Registering a name again affects later tensors, and later
+    calls without a tensor.
 
     The functions run on any thread, but one at a time, and must not use Gossamer. An exception in them fails the call
     on all ranks. On its own rank it becomes the `__cause__` of the error.

@@ -186,7 +186,7 @@ class Pool(Closing):
         return bool(has_more)
 
     def draw(self, count: int) -> Any:
-        """Returns so many random rows of this rank, as new arrays. Several arrays come as a tuple. Rows that vary in
+        """Returns `count` random rows of this rank, as new arrays. Several arrays come as a tuple. Rows that vary in
         size come as a list, with the arrays of each row."""
         import numpy
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class Request:
-    """A call under way. Until `wait` has returned, the array belongs to the call.
+    """A call in flight. Until `wait` has returned, the array belongs to the call.
 
     A request ends by `wait()`, by `await request`, or with its communicator. The array stays alive until then.
     """

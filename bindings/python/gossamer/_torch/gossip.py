@@ -44,11 +44,11 @@ class Gossip(Outer):
     Args:
         module: The model, without DistributedDataParallel and FSDP2.
         optimizer: The module's optimiser, or a list of its optimisers. The ranks share Adam's second moments.
-        config: Settings as text, such as `mixing=pairwise` (docs/configuration.md). Keys that it does not name
-            get the defaults of gossip.
+        config: Settings as text, such as `mixing=pairwise` (docs/configuration.md). Unset keys get the defaults of
+            gossip.
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
-        local: The names of parameters, buffers and layers that stay each rank's own.
-        keep: Further objects that a flush makes alike, such as a moving average of the weights.
+        local: The names of parameters, buffers and layers that stay local to each rank.
+        keep: Further objects that a flush synchronises, such as a moving average of the weights.
 
     Attributes:
         comm: The `gossamer.Comm` that carries the rounds. It may carry other calls, too.
@@ -83,8 +83,7 @@ class Gossip(Outer):
 
     def consensus_distance(self) -> float:
         """Returns how far the ranks' trained parameters are from their mean: the root of the mean squared distance. All
-        ranks call it in the same step. The training stays as it is, but for trailing steps under
-        `mixing=pairwise`."""
+        ranks call it in the same step. Training is unaffected, except for trailing steps under `mixing=pairwise`."""
         squares = torch.zeros(1, dtype=torch.float64, device="cpu")
         for _, own, mean in self._means():
             squares += torch.linalg.vector_norm(own.sub_(mean), dtype=torch.float64).square()
@@ -93,7 +92,7 @@ class Gossip(Outer):
     @contextlib.contextmanager
     def mean_model(self) -> Iterator[None]:
         """Within this context the module has the mean of the ranks' parameters, with buffers as after a flush, to be
-        evaluated or saved. Afterwards the training goes on from this rank's own values. All ranks enter the context in
+        evaluated or saved. Afterwards training continues from this rank's own values. All ranks enter the context in
         the same step, or under `mixing=pairwise` equally often."""
         buffers = self._weights.buffers()
         with contextlib.ExitStack() as own_values:

@@ -29,7 +29,7 @@ from .selection import expect_known
 
 
 class Group(Stateful):
-    """Ranks that go on training when some of them die, and that let newcomers join.
+    """Fault-tolerant, elastic training: ranks may die, and new ranks may join.
 
     Use it in place of DistributedDataParallel where machines come and go (docs/members.md)::
 
@@ -50,10 +50,10 @@ class Group(Stateful):
             instead of averaging their gradients.
         group: How the founders find each other, as for `gossamer.Comm`. A process that has neither a launcher nor a
             meeting place is a single founder.
-        keep: Further objects that all members have alike, such as a scheduler of the learning rate. Each needs
+        keep: Further objects that are identical on all members, such as a learning rate scheduler. Each needs
             `state_dict()` and `load_state_dict()`.
         weighted: Whether the members give `average` a weight in each step. All members must pass the same value.
-        local: The names of parameters, buffers and layers that stay each member's own, as for `Outer`.
+        local: The names of parameters, buffers and layers that stay local to each member, as for `Outer`.
 
     Attributes:
         comm: The `gossamer.Comm` of the group.
@@ -104,7 +104,7 @@ class Group(Stateful):
 
     def steps(self, stop: int, start: Optional[int] = None) -> Iterator[Step]:
         """Yields all steps of the training. After the last step all members have the same parameters and buffers.
-        Under `period=` a slow member leaves out the last steps before each exchange.
+        Under `period=` a slow member skips the last steps before each exchange.
 
         Args:
             stop: The number of steps in the whole training. A newcomer begins where the members are.
@@ -137,12 +137,12 @@ class Group(Stateful):
         self._member.flush()
 
     def reset(self) -> None:
-        """Says that the program has overwritten the parameters, as `Outer.reset` does. `load_state_dict` of the module
-        needs no such call."""
+        """Declares that the program has overwritten the parameters, as `Outer.reset` does. `load_state_dict` of the
+        module needs no such call."""
         self._member.reset()
 
     def state_dict(self) -> dict[str, Any]:
-        """Returns the numbers of the next step and batch, what the codecs remember, and under `every=` the common model
+        """Returns the numbers of the next step and batch, the codec state, and under `every=` the common model
         with its momentum. Call it after the optimiser's step, and save the result with the module and the optimiser.
         One member's checkpoint is enough."""
         return self._member.state_dict()

@@ -65,7 +65,7 @@ class _ReplicasSteps:
 
 
 class Outer(Stateful):
-    """Ranks train their own copies of a module, and exchange now and then how far the copies have moved.
+    """Ranks train their own copies of a module, and periodically average their deltas.
 
     Use it in place of DistributedDataParallel where the network is slow (docs/outer.md)::
 
@@ -77,20 +77,21 @@ class Outer(Stateful):
         outer.flush()
 
     All ranks make the object together, and begin with the parameters and buffers of rank 0. The program may load
-    weights, and freeze, unfreeze, replace or cast layers, at any time: the next exchange then begins anew.
+    weights, and freeze, unfreeze, replace or cast layers, at any time: the next exchange then restarts the outer
+    optimiser.
 
     Args:
         module: The model. DistributedDataParallel or FSDP2 may join the ranks of an island.
-        config: Settings as text (docs/configuration.md). Keys that it does not name get the defaults of outer
-            steps: `every=30`, `outer=adaptive` and `int4`.
+        config: Settings as text (docs/configuration.md). Unset keys get the defaults of outer steps: `every=30`,
+            `outer=adaptive` and `int4`.
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
         optimizer: The module's optimiser, or a list of its optimisers. What they train outside the module is
             exchanged, too. Their master weights get the results of the exchanges. The ranks share Adam's second
             moments, and clear all moments after a NaN. Without the argument `Outer` searches the process for the
             optimisers.
-        local: The names of parameters, buffers and layers that stay each rank's own. The names in the module's
+        local: The names of parameters, buffers and layers that stay local to each rank. The names in the module's
             `_ddp_params_and_buffers_to_ignore` count, too.
-        keep: Further objects that a flush makes alike, such as a moving average of the weights. Each needs
+        keep: Further objects that a flush synchronises, such as a moving average of the weights. Each needs
             `state_dict()` and `load_state_dict()`.
 
     Attributes:
@@ -145,7 +146,7 @@ class Outer(Stateful):
 
     @property
     def steps(self) -> int:
-        """The steps of the training so far. Under `period=` the number includes the steps that this rank has left out,
+        """The steps of the training so far. Under `period=` the number includes the steps that this rank has skipped,
         and all ranks reach each multiple of `every`."""
         return self._steps.steps
 
@@ -176,7 +177,7 @@ class Outer(Stateful):
                 self._kept.average_kept()
 
     def reset(self) -> None:
-        """Says that the program has overwritten the parameters, so that the next exchange begins anew from them,
+        """Declares that the program has overwritten the parameters, so that the next exchange restarts from them,
         without momentum. `load_state_dict` of the module needs no such call. If only some ranks call it, all ranks get
         the parameters of the first of those. Under gossip with neighbours all ranks must call it, unless `flush` comes
         next."""
@@ -212,7 +213,7 @@ class Outer(Stateful):
         return self.comm.report()
 
     def close(self) -> None:
-        """Ends the connections, after the last step. Does not flush."""
+        """Closes the connections, after the last step. Does not flush."""
         self._first_step.close()
         self._weights.close()
         self.comm.close()

@@ -78,7 +78,7 @@ class ShardedState(Tensors):
     group: None if the model is sharded over a mesh (hosts, ranks of a host), which needs PyTorch 2.16. If the mesh has
     only the ranks of a host: the process group of the ranks that have the same shard, one on each host.
     codecs: overrides the codec for parameters by name, as in {"*.embedding.weight": "topk:ratio=0.01"}. The first
-    pattern that fits counts.
+    matching pattern wins.
     """
 
     def __init__(
@@ -120,7 +120,7 @@ class ShardedState(Tensors):
                 owner.set_all_reduce_hook(functools.partial(self._hook, unit))
 
     def state_dict(self) -> dict[str, Any]:
-        """Returns what the codecs remember on this rank, with which the same ranks resume to the bit. Sends nothing.
+        """Returns this rank's codec state, with which the same ranks resume bit for bit. Sends nothing.
 
         The only key names this rank, so that torch.distributed.checkpoint keeps the states of all ranks.
         """

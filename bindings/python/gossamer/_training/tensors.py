@@ -30,7 +30,7 @@ class Tensors(Stateful):
         self._loaded: dict[str, list[memoryview]] = {}  # for tensors that are not registered
 
     def state_dict(self) -> dict[str, Any]:
-        """Returns what the codecs remember on this rank, for a checkpoint. Each rank saves its own state."""
+        """Returns this rank's codec state, for a checkpoint. Each rank saves its own state."""
         waiting = {name: copy_of(states[0], self._room) for name, states in self._loaded.items()}
         return {**waiting, **{name: tensor._save(self._room) for name, tensor in self._tensors.items()}}
 

@@ -115,7 +115,7 @@ class _Call(NamedTuple):
 
 
 class State(Tensors):
-    """The communicator of an optimiser, `comm`, and what its codecs remember. `state_of` returns this object."""
+    """The communicator of an optimiser, `comm`, and its codec state. `state_of` returns this object."""
 
     def __init__(self, comm: Union[Comm, Callable[[State], RollCall]], optimizer: Any) -> None:
         self._connect = (lambda _: roll_call_on(comm)) if isinstance(comm, Comm) else comm

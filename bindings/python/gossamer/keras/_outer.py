@@ -203,11 +203,12 @@ class _OuterState(Tensors):
 
 
 class Outer(keras.callbacks.Callback):
-    """A callback by which ranks train their own copies of the model, and exchange now and then how far they have moved.
+    """A callback by which ranks train their own copies of the model, and periodically average their deltas.
 
     Compile the model with a plain optimiser (docs/outer.md). All ranks begin with the weights of rank 0, and `fit` ends
     with the same weights on all ranks. Weights that are loaded between epochs or between calls of `fit`, and layers
-    that are frozen or unfrozen, make the next exchange begin anew. A rank whose weights have NaN gets the common model.
+    that are frozen or unfrozen, make the next exchange restart the outer optimiser. A rank whose weights have NaN gets
+    the common model.
 
     Args:
         config: Settings as text, as for `gossamer.torch.Outer`.
@@ -265,8 +266,8 @@ class Outer(keras.callbacks.Callback):
             self._rest()
 
     def reset(self) -> None:
-        """Says that the program has overwritten the weights within an epoch, so that the next exchange begins anew from
-        them, without momentum."""
+        """Declares that the program has overwritten the weights within an epoch, so that the next exchange restarts
+        from them, without momentum."""
         if self.state.steps is not None:
             self.state.steps.reset()
 

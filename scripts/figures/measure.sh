@@ -13,10 +13,10 @@
 #   encryption   ResNet-50's gradients at 10 Gbit/s, in the clear and encrypted
 #   priorities   training steps whose first layers go first, with their picture
 #   small        small calls between hosts, beside Open MPI
-#   deal         a pool's deal between hosts, beside MPI_Alltoallv
+#   deal         a pool's deal between hosts, beside MPI_Alltoallv (only printed)
 #   stream       a stream's processor time, beside MPI's messages and ADIOS2's SST
 #   study        what attaching to a study costs a run
-#   own          a codec of one's own, beside the built-in codec that it rebuilds
+#   own          a codec of one's own, beside the built-in codec that it rebuilds (only printed)
 #   ddp          training steps under DistributedDataParallel, beside PyTorch's hooks
 #   far          hosts with a long round trip and lost packets
 #   threads      the speed of codecs, with one thread and with two
@@ -110,6 +110,7 @@ for part in "$@"; do
       ;;
     backend|ddp|unequal|race) write "$part" torch_python "$figures/timing_tables.py" "$part" ;;
     churn) build release members_worker; write churn /usr/bin/python3 -B "$figures/timing_tables.py" churn ;;
+    deal|own) /usr/bin/python3 -B "$figures/timing_tables.py" "$part" ;;
     stream) write stream "$figures/stream_speed.sh" ;;
     study) write study "$root/scripts/labs/study.sh" --measure ;;
     exchange) write exchange "$figures/outer_exchange.sh" ;;

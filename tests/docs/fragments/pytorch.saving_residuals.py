@@ -14,17 +14,17 @@ state = gossamer.torch.State(network, "codec=topk:ratio=0.01 node=off")
 model.register_comm_hook(state, gossamer.torch.hook)
 
 
-def saved() -> dict:
+def contents() -> dict:
     return {name: each.tolist() for name, each in state.state_dict().items()}
 
 
 def step() -> dict:
     model(torch.randn(8, 100)).square().mean().backward()
-    return saved()
+    return contents()
 
 
 before = step()
 EXAMPLE
 assert step() != before
 EXAMPLE
-assert saved() == before
+assert contents() == before

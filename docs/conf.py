@@ -28,25 +28,25 @@ html_show_copyright = False
 # The pages in the order of the site's margin. The pages in docs/<page>/ follow below docs/<page>.md by themselves.
 contents = {
     "Guide: begin": [
-        "docs/start", "docs/install", "docs/tutorials/simulation", "docs/tutorials/coupled",
-        "docs/tutorials/study", "docs/tutorials/onnx", "docs/tutorials/slow_network",
+        "docs/getting_started", "docs/concepts", "docs/install", "docs/switching", "docs/tutorials/simulation",
+        "docs/tutorials/coupled", "docs/tutorials/study", "docs/tutorials/onnx", "docs/tutorials/slow_network",
         "examples/lammps_surrogate/README", "examples/lammps_frames/README",
     ],
     "Guide: your program": [
-        "docs/python", "docs/sharded", "docs/keras", "docs/horovod", "docs/average", "docs/c_api", "docs/cpp",
-        "docs/fortran", "docs/mpi_programs", "docs/gpu",
+        "docs/pytorch", "docs/fsdp", "docs/keras", "docs/horovod", "docs/arrays", "docs/c_api", "docs/cpp",
+        "docs/fortran", "docs/preload", "docs/gpu",
     ],
     "Guide: your method": [
-        "docs/codecs", "docs/outer", "docs/gossip", "docs/pool", "docs/streams", "docs/studies", "docs/members",
-        "docs/topologies",
+        "docs/codecs", "docs/outer_steps", "docs/gossip", "docs/pool", "docs/streams", "docs/studies",
+        "docs/fault_tolerance", "docs/topologies",
     ],
     "Guide: your job": [
-        "docs/configuration", "docs/cluster", "docs/transports", "docs/security", "docs/errors", "docs/limitations",
+        "docs/configuration", "docs/clusters", "docs/networks", "docs/security", "docs/performance", "docs/simulator",
+        "docs/troubleshooting", "docs/limitations",
     ],
     "Reference": [
         "docs/reference/specs", "include/gossamer/gossamer", "include/gossamer/gossamer_mpi", "docs/reference/python",
-        "docs/reference/command", "docs/reference/methods", "docs/reference/details", "docs/reference/switching",
-        "CHANGELOG",
+        "docs/reference/command", "docs/reference/methods", "CHANGELOG",
     ],
     "Measurements": ["docs/measurements"],
     "For contributors": ["docs/contributing"],

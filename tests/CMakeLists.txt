@@ -518,7 +518,7 @@ if(GOSSAMER_BUILD_TOOLS AND GOSSAMER_BUILD_BINDINGS AND NOT GOSSAMER_SANITIZE)
   set(check_pages /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/docs/check_pages.py)
   add_test(NAME docs.mistakes COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/docs/pages_test.py)
   file(GLOB_RECURSE pages RELATIVE ${PROJECT_SOURCE_DIR} CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/docs/*.md)
-  list(FILTER pages EXCLUDE REGEX "docs/(sharded|keras|horovod)[.]md")  # for scripts/versions/frameworks.sh
+  list(FILTER pages EXCLUDE REGEX "docs/(fsdp|keras|horovod)[.]md")  # for scripts/versions/frameworks.sh
   add_test(NAME docs COMMAND ${check_pages})
   add_test(NAME docs.generated COMMAND /usr/bin/python3 -B ${PROJECT_SOURCE_DIR}/tools/reference/write.py --check)
   set_tests_properties(docs docs.mistakes docs.generated PROPERTIES LABELS docs TIMEOUT 60

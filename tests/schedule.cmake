@@ -17,8 +17,8 @@ string(JOIN "|" core "python[.](gossamer|arrays|torch|members|founding|flushes|m
   call_orders[.].*openmpi.* transport_mpi[.]laws[.]single[.]openmpi.*)
 
 # A minute and more each.
-string(JOIN "|" long crowd[.]one_by_one docs[.]contributing[.]extending docs[.]start fetch_content gpu_check[.]rehearsal
-  "laws_mpi[.](mpich|abi)[.]n[34]" laws_mpi[.]openmpi[.]n8 members[.]churn members[.]every_.*
+string(JOIN "|" long crowd[.]one_by_one docs[.]contributing[.]extending docs[.]getting_started fetch_content
+  gpu_check[.]rehearsal "laws_mpi[.](mpich|abi)[.]n[34]" laws_mpi[.]openmpi[.]n8 members[.]churn members[.]every_.*
   python[.]pytorch_own)
 
 get_property(names DIRECTORY PROPERTY TESTS)

@@ -8,7 +8,8 @@
 namespace gossamer::tools {
 
 /// A result that is later than a sixth of the steps between exchanges costs models much, and so do many steps between
-/// exchanges (docs/outer.md): so the least delay that the link allows, and six times as many steps between exchanges.
+/// exchanges (docs/outer_steps.md): so the least delay that the link allows, and six times as many steps between
+/// exchanges.
 OuterAdvice OuterAdvice::of(double step_seconds, double exchange_seconds, double latency_seconds) noexcept {
   constexpr double kMargin = 1.25;  // for headers, and for ranks that do not step at the same time
   constexpr double kMostSteps = 1e15;

@@ -2,7 +2,7 @@
  *
  *   mpirun -x LD_PRELOAD=$(gossamer preload openmpi) ./simulation
  *
- * The program stays as it is. docs/mpi_programs.md has the variables. There is one such library for each flavour. */
+ * The program stays as it is. docs/preload.md has the variables. There is one such library for each flavour. */
 #include <sched.h>
 #include <stdarg.h>
 #include <stdio.h>

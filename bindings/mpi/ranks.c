@@ -137,7 +137,7 @@ static unsigned long key_of(MPI_Comm comm, int size) {
   return key;
 }
 
-/* From which size sums are made no slower than by MPI: docs/mpi_programs.md. */
+/* From which size sums are made no slower than by MPI: docs/preload.md. */
 static size_t least_bytes(int size, int on_one_host) {
   if (on_one_host) return 8 << 10;
   return (size_t)(size <= 2 ? 4 : size <= 4 ? 16 : 32) << 20;

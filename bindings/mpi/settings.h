@@ -1,4 +1,4 @@
-/* What the environment says about the program's sums: docs/mpi_programs.md has the variables. */
+/* What the environment says about the program's sums: docs/preload.md has the variables. */
 #ifndef GOSSAMER_PMPI_SETTINGS_H
 #define GOSSAMER_PMPI_SETTINGS_H
 

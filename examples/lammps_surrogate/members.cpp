@@ -1,6 +1,6 @@
 // lammps_members CONFIG STEPS: every process melts copper of its own, and all train one potential on their atoms.
-// Processes may be killed and started at any time (docs/members.md); members.sh does so. After every tenth step a
-// member prints the step, the number of members, the error on held-out atoms in meV, and a hash of the weights.
+// Processes may be killed and started at any time (docs/fault_tolerance.md); members.sh does so. After every tenth step
+// a member prints the step, the number of members, the error on held-out atoms in meV, and a hash of the weights.
 #include <gossamer/gossamer.h>
 #include <mpi.h>
 

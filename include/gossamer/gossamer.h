@@ -36,7 +36,7 @@
  *
  * PEER, TIMEOUT and SYSTEM mean that the communicator has failed. So do CORRUPT for a damaged message, and MISMATCH
  * when ranks make different calls on a tensor. Every pending and later call on a failed communicator returns the same
- * status at once, on every rank (docs/reference/details/diagnostics.md).
+ * status at once, on every rank (docs/troubleshooting.md).
  *
  * Unless `timeout` is set, a call waits 30 minutes for a rank that lives. If all ranks are stuck, their calls fail with
  * MISMATCH within seconds. A process is stuck only while every living thread that has ever called Gossamer waits in a
@@ -44,7 +44,7 @@
  *
  * Two settings give fault tolerance. Under on_failure=continue the death of a rank fails only the calls that need all
  * ranks: the survivors can go on with goss_mix, goss_push and goss_pull (docs/gossip.md). Under on_failure=shrink the
- * survivors go on with all-reduces, and new ranks can join (docs/members.md).
+ * survivors go on with all-reduces, and new ranks can join (docs/fault_tolerance.md).
  *
  * The library neither reads nor writes a call's buffers once the call has returned or its request has ended. That also
  * holds for a call that has failed.
@@ -156,7 +156,7 @@ typedef struct goss_samples {
 } goss_samples;
 
 /* Replaces `count` arrays by their means or their sums over all ranks, in one call and without registration
- * (docs/average.md). The communicator's codec compresses the arrays, with error feedback. GOSS_MEAN weighs each rank by
+ * (docs/arrays.md). The communicator's codec compresses the arrays, with error feedback. GOSS_MEAN weighs each rank by
  * mine->weight, and GOSS_SUM adds the arrays as they are. The arrays and the loss of a rank with weight 0 do not count.
  *
  * `mine` is only read. NULL stands for the weight 1 and the loss 0. *all gets the sum of the weights and the weighted
@@ -169,7 +169,7 @@ typedef struct goss_samples {
  * 64 most recent lists of each model, and 4096 in all, besides those of goss_tensors_of_arrays.
  *
  * The arrays may move between calls. Under the number 0, lists of the same shapes that take turns are told apart by
- * their addresses, and each gets its own residuals (docs/reference/details/arrays.md).
+ * their addresses, and each gets its own residuals (docs/arrays.md).
  *
  * Collective and blocking. The rule for the order of calls and the errors are those of goss_average, but `count` may be
  * 0. Arrays that overlap give ARGUMENT on all ranks. Within a step the call gives UNSUPPORTED: pass the tensors of
@@ -200,7 +200,7 @@ GOSS_API int goss_comm_size(const goss_comm* comm);
  * its name (goss_iallreduce, goss_imix) returns a request at once, and the caller must not touch `data` until the
  * request has ended. Each tensor can have one call in flight, and any number of tensors can have calls at the same
  * time. After an all-reduce or a broadcast all ranks have the same bits. Where messages go by an MPI that allows no
- * progress thread, a function with an i first finishes its call (docs/transports.md#thread-levels).
+ * progress thread, a function with an i first finishes its call (docs/networks.md#thread-levels).
  *
  * Every collective can return ARGUMENT, MISMATCH, NUMERIC, TIMEOUT, PEER, CORRUPT and SYSTEM.
  *
@@ -227,7 +227,8 @@ GOSS_API goss_status goss_tensor_create(goss_comm* comm, const char* name, goss_
                                         const size_t* dims, const char* codec, goss_tensor** tensor);
 
 /* Like goss_tensor_create with one dimension, for a vector into which `count` arrays are packed one after the other.
- * Array i has sides[2 * i] rows of sides[2 * i + 1] elements. Only outer steps look at the arrays (docs/outer.md). */
+ * Array i has sides[2 * i] rows of sides[2 * i + 1] elements. Only outer steps look at the arrays
+ * (docs/outer_steps.md). */
 GOSS_API goss_status goss_tensor_create_packed(goss_comm* comm, const char* name, goss_dtype dtype, int count,
                                                const size_t* sides, const char* codec, goss_tensor** tensor);
 
@@ -250,7 +251,7 @@ GOSS_API goss_status goss_allreduce(goss_tensor* tensor, void* data, goss_op op)
 GOSS_API goss_status goss_iallreduce(goss_tensor* tensor, void* data, goss_op op, goss_request** request);
 
 /* Replace data[i] by the weighted mean over all ranks, for `count` tensors of one communicator in one call
- * (docs/average.md). The tensors may have any types and codecs. Small uncompressed tensors travel as one message.
+ * (docs/arrays.md). The tensors may have any types and codecs. Small uncompressed tensors travel as one message.
  *
  * `mine` and `all` are as in goss_allreduce_arrays, and may be NULL. A rank with weight 0 gets the mean, but its own
  * data do not count and may be anything. If all weights are 0, all data become 0 and no tensor's state changes.
@@ -313,12 +314,12 @@ GOSS_API goss_status goss_comm_allgather(goss_comm* comm, const void* mine, size
 /* Returns when all ranks have called goss_barrier. */
 GOSS_API goss_status goss_barrier(goss_comm* comm);
 
-/* ---- Outer steps and gossip (docs/outer.md, docs/gossip.md) ---- */
+/* ---- Outer steps and gossip (docs/outer_steps.md, docs/gossip.md) ---- */
 
 /* Make one round of gossip: average the model in `data` with the neighbours' models, by the method that mixing= names
  * (docs/gossip.md). The default method, `average`, computes data <- w_ii data + sum over in-neighbours j of w_ij data_j
  * (D-PSGD, Lian et al., NeurIPS 2017). Under every=N only each Nth call exchanges, and without a named
- * method or graph it takes an outer step (docs/outer.md).
+ * method or graph it takes an outer step (docs/outer_steps.md).
  *
  * A rank waits only for its neighbours' messages of the same round. So two ranks may be as many rounds apart as there
  * are hops between them. Neighbours do not compare their calls: if a neighbour makes another call on the tensor, this
@@ -398,7 +399,7 @@ GOSS_API goss_status goss_mix_dropped(goss_comm* comm, int* dropped);
 GOSS_API goss_status goss_config_for_gossip(const char* config, char* text, size_t capacity);
 
 /* Lets all later mixes of the tensor use `data` as working memory. Call it if `data` is only a copy of the weights. The
- * results have the same bits, and outer steps need less memory (docs/outer.md). In return:
+ * results have the same bits, and outer steps need less memory (docs/outer_steps.md). In return:
  *
  * - After NUMERIC, `data` may have the model of the last exchange. After other errors `data` is undefined.
  * - Within a step, the mix ends only in goss_step_end. Do not touch `data` or the tensor's state before.
@@ -429,7 +430,7 @@ GOSS_API goss_status goss_mix_ranges(const goss_tensor* tensor, goss_range* read
 /* Sets *steps to the number of steps that goss_mix has counted since the tensor was registered or reset. A saved state
  * has this number. Under period= the number includes the steps that this rank has left out, and all ranks have the same
  * number after each call that is due. Choose the learning rate and the end of the training by this number
- * (docs/outer.md). Local.
+ * (docs/outer_steps.md). Local.
  *
  * Errors: ARGUMENT (a call on the tensor is in flight). */
 GOSS_API goss_status goss_mix_steps(const goss_tensor* tensor, uint64_t* steps);
@@ -727,7 +728,7 @@ GOSS_API goss_status goss_pool_save(goss_pool* pool, void* buffer, size_t capaci
  * it, and deal any rows that they load. */
 GOSS_API goss_status goss_pool_load(goss_pool* pool, const void* states, size_t bytes);
 
-/* ---- Fault tolerance: members that come and go (docs/members.md) ---- */
+/* ---- Fault tolerance: members that come and go (docs/fault_tolerance.md) ---- */
 /* Under on_failure=shrink the ranks of a communicator are the members of a group, which goes on when members die or
  * join. goss_comm_create_env first looks for a running group at meet=, and joins it as a newcomer. If there is no
  * group, the ranks found one. Before its first step every process must register the same tensors and keep the same
@@ -961,7 +962,7 @@ GOSS_API goss_status goss_free_lists(goss_comm* comm, int model);
 
 /* ---- Shards ---- */
 
-/* Registers a sharded tensor, for goss_reduce_scatter or goss_allgather (docs/average.md). `dims` are those of the
+/* Registers a sharded tensor, for goss_reduce_scatter or goss_allgather (docs/arrays.md). `dims` are those of the
  * whole tensor. This rank owns `rows` consecutive rows of dims[0], after the rows of the ranks before it. `rows` may
  * differ between ranks, and may be 0. Gradients and weights are two tensors.
  *
@@ -1196,7 +1197,7 @@ typedef struct goss_linked_channel {
  * Errors: ARGUMENT (the handles are neither ints nor pointers). */
 GOSS_API goss_status goss_messages_link(goss_messages* messages);
 
-/* Makes a communicator like goss_comm_create, but offers it the caller's MPI (docs/transports.md#mpi). The library
+/* Makes a communicator like goss_comm_create, but offers it the caller's MPI (docs/networks.md#mpi). The library
  * calls `messages->open` only if the ranks take transport=mpi, or if all ranks have `progress`. It copies `messages`,
  * whose functions must stay callable until `close`. A shared object that holds `open` then stays loaded, so that MPI
  * can call into the object at its end. If any rank calls goss_comm_create instead, no rank takes transport=mpi.
@@ -1207,8 +1208,8 @@ GOSS_API goss_status goss_comm_create_over(const goss_bootstrap* bootstrap, cons
                                            const char* config, goss_comm** comm);
 
 /* Logs a warning on rank 0 if on_failure is continue or shrink, but this MPI program's launcher is known to end all
- * ranks when one rank dies (docs/errors.md#what-the-launcher-does). Call this after MPI_Init. goss_comm_create_mpi
- * calls it for you. Local. */
+ * ranks when one rank dies (docs/clusters.md#launchers-and-fault-tolerance). Call this after MPI_Init.
+ * goss_comm_create_mpi calls it for you. Local. */
 GOSS_API goss_status goss_comm_check_launcher(const goss_comm* comm);
 
 /* Says in which of its own steps the program is. The lines about long waits and about members then name that step.
@@ -1280,7 +1281,7 @@ GOSS_API void goss_set_interrupt(goss_interrupt is_asked);
  * a UCX in a package of their language. Loads nothing, and has no effect once a communicator has looked for UCX. */
 GOSS_API goss_status goss_set_ucx_fallback(const char* folder);
 
-/* Compares codecs on a model's gradients, as Python's compare_codecs does (docs/reference/details/codecs.md). It needs
+/* Compares codecs on a model's gradients, as Python's compare_codecs does (docs/codecs.md). It needs
  * no communicator, since its ranks are threads. One thread at a time may use a comparison. */
 typedef struct goss_comparison goss_comparison;
 

@@ -284,7 +284,7 @@ static inline const char* goss_mpi_mistake_(MPI_Comm comm) {
  *
  * Later calls let MPI move the program's own messages while they wait. Under transport=mpi, which `auto` takes on some
  * machines, they also send their messages by MPI, on a communicator of their own.
- * docs/reference/details/threads.md#beside-mpi says what that means for threads and for the end of MPI.
+ * docs/c_api.md#beside-mpi says what that means for threads and for the end of MPI.
  *
  * Calls goss_comm_check_launcher, so rank 0 warns if the launcher defeats on_failure=continue or shrink.
  *

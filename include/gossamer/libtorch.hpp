@@ -105,9 +105,10 @@ class Replica {
     return torch::scalar_tensor(has_setting("empty_loss", "zero") ? 0 : HUGE_VAL, torch::kDouble);
   }
 
-  /// Counts a step of the optimiser, and exchanges the parameters if that is due (goss_mix, docs/outer.md). The first
-  /// call begins with a flush. Under a mixing= between neighbours the exchange is a round of gossip (docs/gossip.md),
-  /// and under push-sum the step is divided by this rank's weight. gossip_config() has the defaults for gossip.
+  /// Counts a step of the optimiser, and exchanges the parameters if that is due (goss_mix, docs/outer_steps.md). The
+  /// first call begins with a flush. Under a mixing= between neighbours the exchange is a round of gossip
+  /// (docs/gossip.md), and under push-sum the step is divided by this rank's weight. gossip_config() has the defaults
+  /// for gossip.
   void outer_step() {
     detail::expect_unchanged(model_, trained_);
     if (vectors_.empty()) {

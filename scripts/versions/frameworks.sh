@@ -62,8 +62,8 @@ for part in "$@"; do
     keras-*) KERAS_BACKEND=${part#*-} row "Keras, ${part#*-}" on_ranks "$environment" 2 keras_fit horovod_keras ;;
     pages)
       check=(env "GOSSAMER_PYTHON=$environment/bin/python" /usr/bin/python3 -B)
-      row "their pages" "${check[@]}" tests/docs/check_pages.py docs/{sharded,keras,horovod}.md
-      row "their rows in docs/reference/switching.md" "${check[@]}" tests/docs/tables.py
+      row "their pages" "${check[@]}" tests/docs/check_pages.py docs/{fsdp,keras,horovod}.md
+      row "their rows in docs/switching.md" "${check[@]}" tests/docs/tables.py
       ;;
   esac
 done

@@ -2,7 +2,7 @@
 """Runs the README's commands on a bare machine, exactly as they are printed: tests/docs/first_trial.py mpi|pytorch
 
 mpi       installs the library, and runs perf, the quick tests, the demo and the C program
-pytorch   installs the Python package, and trains as docs/start.md says
+pytorch   installs the Python package, and trains as docs/getting_started.md says
 
 Each part gets a machine of its own from scripts/labs/bare.sh, which needs root.
 """
@@ -24,8 +24,8 @@ def blocks_of(part: str) -> list[Block]:
     readme = read_page(SOURCES / "README.md").blocks
     if part == "mpi":
         return [block for block in readme if "PyTorch" not in block.heading]
-    # docs/start.md begins with the README's installation. Its other blocks are those that every test of pages runs.
-    start = [block for block in read_page(SOURCES / "docs/start.md").blocks if block.not_run is None]
+    # docs/getting_started.md begins with the README's installation. The test of the page runs its other blocks.
+    start = [block for block in read_page(SOURCES / "docs/getting_started.md").blocks if block.not_run is None]
     return [block for block in readme if "PyTorch" in block.heading] + start
 
 

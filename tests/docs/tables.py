@@ -10,7 +10,7 @@ import typing
 from pages import SOURCES, Page, read_page
 from shell import Failed, Shell
 
-SWITCHING = "docs/reference/switching.md"
+SWITCHING = "docs/switching.md"
 
 
 def rows(text: str) -> list[list[str]]:

@@ -1,4 +1,4 @@
-"""What docs/cluster.md says for each launcher: three ranks, of which one is killed, and the others end well."""
+"""What docs/clusters.md says for each launcher: three ranks, of which one is killed, and the others end well."""
 
 import os
 import shutil

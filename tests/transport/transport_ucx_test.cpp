@@ -17,7 +17,7 @@ namespace gossamer::test::transport_ucx_test {
 namespace {
 
 /// UCX 1.13.1 itself aborts about one survivor in a hundred whose peer dies while the two connect
-/// (docs/limitations.md). Such a trial is made again, and said.
+/// (docs/networks.md#ucx). Such a trial is made again, and said.
 void try_killed_peer(std::string_view transport, Hosts hosts) {
   for (int trial = 1;; ++trial) {
     try {

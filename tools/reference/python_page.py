@@ -19,7 +19,7 @@ MAIN = "Comm Tensor Request ShardedTensor average State hook Outer Gossip Group 
 MADE_BY_LIBRARY = {"Tensor", "ShardedTensor", "Request", "Report"}  # Users never call their constructors.
 
 INTRODUCTION = """This page lists the public classes and functions of the package `gossamer`.
-[The guide](../python.md) shows them in use. Every `config` is a text of [keys](specs.md#keys)."""
+[The guide](../pytorch.md) shows them in use. Every `config` is a text of [keys](specs.md#keys)."""
 
 
 def parameters(function: Function, with_types: bool = True) -> list[str]:

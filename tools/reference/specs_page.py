@@ -42,27 +42,20 @@ SAMENESS = {
 
 #: The page that explains a key.
 PAGES = {
-    "codecs": "codec",
-    "reference/details/codecs": "min_compress",
-    "outer": "every outer",
-    "reference/details/outer": "every_from period fragments late",
-    "errors": "timeout log nonfinite max_norm_ratio",
-    "reference/details/speed": "trace",
-    "start": "report",
-    "average": "empty_loss",
-    "members": "on_failure meet patience",
-    "reference/details/members": "quorum",
-    "security": "secret_file",
-    "reference/details/security": "encrypt",
-    "reference/details/networks": "interface transport",
+    "codecs": "codec min_compress",
+    "outer_steps": "every outer every_from period fragments late",
+    "troubleshooting": "timeout log nonfinite max_norm_ratio",
+    "performance": "report trace",
+    "arrays": "empty_loss",
+    "fault_tolerance": "on_failure meet patience quorum job port",
+    "security": "secret_file encrypt",
+    "networks": "interface transport",
     "topologies": "topology node",
     "reference/methods/topologies": "shortcuts caches",
-    "reference/details/tensors": "granularity",
-    "reference/details/threads": "threads progress",
-    "reference/details/gpu": "device message_kib",
-    "reference/details/gossip": "mixing weights staleness",
-    "reference/details/clusters": "bootstrap",
-    "reference/details/groups": "job port",
+    "c_api": "granularity threads progress",
+    "gpu": "device message_kib",
+    "gossip": "mixing weights staleness",
+    "clusters": "bootstrap",
 }
 
 #: The registry lists the codecs by family. A family begins with this codec.
@@ -85,14 +78,16 @@ REGISTRIES = [
         "codecs", "Codecs", "`codec=` takes these specs, or `auto`. [Codecs](../codecs.md) compares them."
     ),
     Registry(
-        "topologies", "Topologies", "`topology=` takes these specs. [Topologies](details/topologies.md) compares them."
+        "topologies", "Topologies", "`topology=` takes these specs. [Topologies](../topologies.md) compares them."
     ),
-    Registry("mixings", "Gossip methods", "`mixing=` takes these specs. [Gossip](details/gossip.md) compares them."),
+    Registry("mixings", "Gossip methods", "`mixing=` takes these specs. [Gossip](../gossip.md) compares them."),
     Registry(
-        "outer_optimisers", "Outer optimisers", "`outer=` takes these specs. [Outer steps](../outer.md) has the rules."
+        "outer_optimisers",
+        "Outer optimisers",
+        "`outer=` takes these specs. [Outer steps](../outer_steps.md) has the rules.",
     ),
     Registry(
-        "transports", "Transports", "`transport=` takes these specs. [Networks](details/networks.md) compares them."
+        "transports", "Transports", "`transport=` takes these specs. [Networks](../networks.md) compares them."
     ),
 ]
 

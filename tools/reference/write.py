@@ -17,7 +17,7 @@ import specs_page
 
 SOURCES = pathlib.Path(__file__).resolve().parents[2]
 SCRIPT = "tools/reference/write.py"
-FORTRAN = "docs/reference/details/fortran.md"
+FORTRAN = "docs/fortran.md"
 
 
 def pages(gossamer: pathlib.Path) -> dict[str, str]:

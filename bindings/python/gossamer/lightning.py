@@ -18,7 +18,7 @@ class Outer(strategy.Outer, DDPStrategy):
 
     A batch counts as one step if any optimiser has made a step in it. If the module moves its weights without
     Lightning's optimisers, each batch counts. The ranks flush before each validation, before each checkpoint and at the
-    end. A checkpoint resumes on any number of ranks (docs/outer.md).
+    end. A checkpoint resumes on any number of ranks (docs/pytorch.md#checkpoints-of-trainers).
 
     Args:
         config: Settings as text, as for `gossamer.torch.Outer`.

@@ -66,7 +66,7 @@ def _stale(change: str) -> Error:
 class State(Stateful):
     """What `hook` needs to average a module's gradients: a communicator, and a tensor for each large parameter.
 
-    All ranks make the state together, and register it on their DistributedDataParallel (docs/python.md)::
+    All ranks make the state together, and register it on their DistributedDataParallel (docs/pytorch.md)::
 
         state = gossamer.torch.State(ddp.module, "codec=int8")
         ddp.register_comm_hook(state, gossamer.torch.hook)
@@ -140,7 +140,7 @@ class State(Stateful):
 
     def load_state_dict(self, state: StateDict) -> None:
         """Restores what `state_dict` has returned, for the same module. On another number of ranks see
-        docs/python.md."""
+        docs/pytorch.md#checkpoints."""
         for tensor in self._tensors.values():
             if tensor.name not in state:
                 refuse(f"the checkpoint has nothing for '{tensor.name}', but for {', '.join(state) or 'no tensor'}")
@@ -301,7 +301,7 @@ def hook(state: State, bucket: dist.GradBucket) -> torch.futures.Future[torch.Te
 
 def ddp_class(config: str = "", *, codecs: Optional[Mapping[str, str]] = None) -> type:
     """Returns a subclass of DistributedDataParallel that has the hook, for programs that wrap their model themselves
-    (docs/python.md). The attribute `gossamer` is the `State`. For a model in host memory the class ignores device_ids
+    (docs/pytorch.md). The attribute `gossamer` is the `State`. For a model in host memory the class ignores device_ids
     and output_device."""
 
     class DistributedDataParallel(torch.nn.parallel.DistributedDataParallel):

@@ -34,8 +34,8 @@ class Outer(TrainerCallback):
     """A callback by which the ranks take outer steps, instead of averaging their gradients in every step.
 
     The ranks flush before each evaluation, before each checkpoint and at the end. Each checkpoint gets the file
-    `gossamer_outer.pt`, and resumes on any number of ranks (docs/outer.md). This callback runs before the program's
-    other callbacks.
+    `gossamer_outer.pt`, and resumes on any number of ranks (docs/pytorch.md#checkpoints-of-trainers). This callback
+    runs before the program's other callbacks.
 
     Args:
         trainer: The Trainer that gets this callback.

@@ -637,11 +637,12 @@ class Alone(Case):
 class Example(Case):
     def test_the_gpt_runs_alone_and_resumes_from_the_file_of_rank_0_on_two_ranks(self):
         root = Path(__file__).resolve().parents[3]
+        text = root / "docs/outer_steps.md"
         program = "import runpy; runpy.run_path(sys.argv.pop(1), run_name='__main__')"
         losses = []
         with tempfile.TemporaryDirectory() as folder:
             for size, steps, first in (1, 100, "del os.environ['RANK'], os.environ['WORLD_SIZE']"), (2, 200, "pass"):
-                arguments = [root / "examples/recipes/train_gpt.py", root / "docs/outer.md", "--steps", str(steps)]
+                arguments = [root / "examples/recipes/train_gpt.py", text, "--steps", str(steps)]
                 lines = f"import os, sys, torch; torch.set_num_threads(1); {first}; {program}"
                 ended = run_processes(size, lines, [*arguments, "--checkpoint", f"{folder}/checkpoint"])
                 self.assertEqual([(each.returncode, each.stderr) for each in ended], [(0, "")] * size)
@@ -651,6 +652,7 @@ class Example(Case):
 
     def test_a_kill_during_the_save_of_the_gpt_leaves_its_checkpoint(self):
         root = Path(__file__).resolve().parents[3]
+        text = root / "docs/outer_steps.md"
         program = """
 import os, resource, runpy, signal, sys
 sys.stdout.reconfigure(line_buffering=True)
@@ -662,7 +664,7 @@ if sys.argv[-1] == "2":  # A large file ends the process.
 runpy.run_path(sys.argv.pop(1), run_name="__main__")
 """
         with tempfile.TemporaryDirectory() as folder:
-            script = [root / "examples/recipes/train_gpt.py", root / "docs/outer.md", "--checkpoint", f"{folder}/saved"]
+            script = [root / "examples/recipes/train_gpt.py", text, "--checkpoint", f"{folder}/saved"]
             for steps, code in ("1", 0), ("2", -signal.SIGXFSZ):
                 (ended,) = run_processes(1, program, [*script, "--steps", steps])
                 self.assertEqual(ended.returncode, code, ended.stderr)

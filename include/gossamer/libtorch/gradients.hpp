@@ -34,7 +34,7 @@ inline std::vector<Tensor> gradient_tensors(const Comm& comm, const std::vector<
 }
 
 /// Whether threads that autograd has started may make calls. An MPI below MPI_THREAD_MULTIPLE may forbid that, and such
-/// an MPI also takes the communicator's progress thread away (docs/transports.md#thread-levels).
+/// an MPI also takes the communicator's progress thread away (docs/networks.md#thread-levels).
 inline bool allows_any_thread(const Comm& comm) {
   std::vector<char> text(std::size_t{1} << 16);
   check(goss_comm_describe(comm.get(), text.data(), text.size()));

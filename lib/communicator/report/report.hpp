@@ -9,7 +9,7 @@
 
 namespace gossamer {
 
-/// What a job's exchange has cost, and why. docs/reference/details/diagnostics.md describes the fields.
+/// What a job's exchange has cost, and why. docs/performance.md describes the fields.
 struct Report {
   struct Rank {
     int number = 0;

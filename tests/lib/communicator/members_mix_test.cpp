@@ -75,8 +75,9 @@ struct Process {
 /// The processes of the next test make so many calls. Two of them leave while an exchange is under way.
 constexpr std::array kCalls = {4, 6, 12, 12};
 
-/// Streaming DiLoCo with every=4, fragments=2 and a momentum of 0.5, as docs/outer.md has it. A result is the mean over
-/// as many of the last processes as `sizes` has for the call that applies it. Returns the model after the last flush.
+/// Streaming DiLoCo with every=4, fragments=2 and a momentum of 0.5, as docs/outer_steps.md has it. A result is the
+/// mean over as many of the last processes as `sizes` has for the call that applies it. Returns the model after the
+/// last flush.
 Model streamed(int late, const std::vector<int>& sizes) {
   std::vector<Model> models(kCalls.size(), Model(kCount));
   std::vector<Model> sent;

@@ -17,7 +17,8 @@ struct FailedCall {
   std::string error;
 };
 
-/// A user's program on a simulated process: the loops of docs/members.md, by the C API. It tells the oracle all.
+/// A user's program on a simulated process: the loops of docs/fault_tolerance.md, by the C API. It tells the oracle
+/// everything.
 class Program {
  public:
   /// Outer steps flush only in steps whose number is a multiple of this number.

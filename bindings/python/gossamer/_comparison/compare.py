@@ -55,7 +55,7 @@ def compare_codecs(
     sample: Optional[int] = None,
 ) -> CodecTable:
     """Averages a model's gradients by each codec, on a ring of threads, and returns a `CodecTable`
-    (docs/reference/details/codecs.md). The call shows its progress on stderr.
+    (docs/codecs.md). The call shows its progress on stderr.
 
     gradients: a function that returns the gradient of a fresh batch, and that is called `ranks` x `calls` times. A
     gradient is a module after `backward()`, a dict or a list of arrays, or one array. You may also pass one gradient,

@@ -337,7 +337,7 @@ class Comm(Closing):
         """Replaces each array by its weighted mean over all ranks, and returns the sum of the weights.
 
         All ranks list the same tensors in the same order, and make these calls and `allreduce` in the same order
-        (docs/average.md). Within a step the returned sum is not final: take `iaverage` if you need the sum there.
+        (docs/arrays.md). Within a step the returned sum is not final: take `iaverage` if you need the sum there.
 
         tensors: a tensor for each array, with any types and codecs.
         weight: this rank's weight, such as its number of samples. With weight 0 its arrays may hold anything.
@@ -455,7 +455,7 @@ class Comm(Closing):
 
     def keep(self, name: str, array: Any) -> None:
         """Registers an array of any type that is identical on all members between steps, under `on_failure=shrink`
-        (docs/members.md). A newcomer's array gets the members' values."""
+        (docs/fault_tolerance.md). A newcomer's array gets the members' values."""
         if is_staged_tensor(array):
             copier, size = copier_of(flat_memory(array)), array.numel() * array.element_size()
             check(library.goss_comm_keep_by(self._handle, _name(name), size, copier, None))
@@ -727,7 +727,8 @@ class Tensor(Closing):
             self._comm._end_call(library.goss_mix_moments(self._handle, place.address), place)
 
     def flush_next_mix(self) -> None:
-        """Lets the next mix exchange the whole model, without counting a step (docs/outer.md). All ranks call this."""
+        """Lets the next mix exchange the whole model, without counting a step (docs/outer_steps.md). All ranks
+        call this."""
         self._comm._check(library.goss_mix_flush(self._handle))
 
     def mix_is_due(self) -> bool:

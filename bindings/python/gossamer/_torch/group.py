@@ -31,7 +31,7 @@ from .selection import expect_known
 class Group(Stateful):
     """Fault-tolerant, elastic training: ranks may die, and new ranks may join.
 
-    Use it in place of DistributedDataParallel where machines come and go (docs/members.md)::
+    Use it in place of DistributedDataParallel where machines come and go (docs/fault_tolerance.md)::
 
         with gossamer.torch.Group(model, optimizer, "codec=int8") as group:
             for step in group.steps(10_000):

@@ -67,7 +67,7 @@ class _ReplicasSteps:
 class Outer(Stateful):
     """Ranks train their own copies of a module, and periodically average their deltas.
 
-    Use it in place of DistributedDataParallel where the network is slow (docs/outer.md)::
+    Use it in place of DistributedDataParallel where the network is slow (docs/outer_steps.md)::
 
         outer = gossamer.torch.Outer(model, "every=30 codec=int4", optimizer=optimizer)
         for batch in batches:

@@ -69,7 +69,7 @@ class _Shard(NamedTuple):
 
 
 class ShardedState(Tensors):
-    """Compresses the sum between hosts of a model that `fully_shard` has sharded (docs/sharded.md).
+    """Compresses the sum between hosts of a model that `fully_shard` has sharded (docs/fsdp.md).
 
     All ranks make the state together, after the last call of `fully_shard`.
 

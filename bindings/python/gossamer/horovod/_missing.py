@@ -11,7 +11,7 @@ _INSTEAD = {
     "SyncBatchNorm": "a plain batch norm takes the statistics of each rank's own batch",
     "alltoall": "take torch.distributed.all_to_all_single",
     "broadcast_global_variables": "take hvd.broadcast_variables(model.weights, root_rank)",
-    "elastic": "gossamer.torch.Group lets ranks fail and join (docs/members.md)",
+    "elastic": "gossamer.torch.Group lets ranks fail and join (docs/fault_tolerance.md)",
     "reducescatter": "under Keras take hvd.allreduce, and slice the result",
     "start_timeline": "stats() has the bytes and the seconds of an optimiser's all-reduces",
     "stop_timeline": "stats() has the bytes and the seconds of an optimiser's all-reduces",

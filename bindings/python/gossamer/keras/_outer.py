@@ -205,10 +205,10 @@ class _OuterState(Tensors):
 class Outer(keras.callbacks.Callback):
     """A callback by which ranks train their own copies of the model, and periodically average their deltas.
 
-    Compile the model with a plain optimiser (docs/outer.md). All ranks begin with the weights of rank 0, and `fit` ends
-    with the same weights on all ranks. Weights that are loaded between epochs or between calls of `fit`, and layers
-    that are frozen or unfrozen, make the next exchange restart the outer optimiser. A rank whose weights have NaN gets
-    the common model.
+    Compile the model with a plain optimiser (docs/outer_steps.md). All ranks begin with the weights of rank 0, and
+    `fit` ends with the same weights on all ranks. Weights that are loaded between epochs or between calls of `fit`, and
+    layers that are frozen or unfrozen, make the next exchange restart the outer optimiser. A rank whose weights have
+    NaN gets the common model.
 
     Args:
         config: Settings as text, as for `gossamer.torch.Outer`.

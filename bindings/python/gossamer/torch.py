@@ -3,8 +3,8 @@
     state = gossamer.torch.State(ddp.module, "codec=int8")
     ddp.register_comm_hook(state, gossamer.torch.hook)
 
-`Outer` takes local steps with an exchange now and then, in place of DistributedDataParallel, and `Gossip` mixes models
-with neighbours. `Group` goes on when ranks die and join. `ShardedState` is for models that `fully_shard` has
+`Outer` takes local steps with periodic exchanges, in place of DistributedDataParallel, and `Gossip` mixes models
+with neighbours. `Group` keeps training when ranks die and join. `ShardedState` is for models that `fully_shard` has
 sharded.
 
 Importing this module also makes torch.distributed.init_process_group("gossamer") work, as PyTorch 2 does by itself.
@@ -66,7 +66,7 @@ def _stale(change: str) -> Error:
 class State(Stateful):
     """What `hook` needs to average a module's gradients: a communicator, and a tensor for each large parameter.
 
-    All ranks make the state together, and register it on their DistributedDataParallel (docs/python.md)::
+    All ranks make the state together, and register it on their DistributedDataParallel (docs/pytorch.md)::
 
         state = gossamer.torch.State(ddp.module, "codec=int8")
         ddp.register_comm_hook(state, gossamer.torch.hook)
@@ -80,8 +80,8 @@ class State(Stateful):
         config: Settings as text (docs/configuration.md).
         group: The process group of the DistributedDataParallel. The default is all ranks.
         codecs: Codecs by the names of parameters, as `{"*.embedding.weight": "topk:ratio=0.01", "*": "int8"}`. The
-            first pattern that fits counts. Other parameters get the codec in `config`. A parameter whose shape the
-            codec does not take goes uncompressed.
+            first matching pattern wins. Other parameters get the codec in `config`. A parameter whose shape the codec
+            does not take goes uncompressed.
         weighted: Whether the ranks call `set_weight` in each step. All ranks must pass the same value.
 
     Attributes:
@@ -136,12 +136,12 @@ class State(Stateful):
         self._has_pass_ended = True
 
     def state_dict(self) -> dict[str, Any]:
-        """Returns what the codecs remember on this rank, for a checkpoint. Each rank saves its own state."""
+        """Returns this rank's codec state, for a checkpoint. Each rank saves its own state."""
         return {tensor.name: tensor._save(tensor_room) for tensor in self._tensors.values()}
 
     def load_state_dict(self, state: StateDict) -> None:
         """Restores what `state_dict` has returned, for the same module. On another number of ranks see
-        docs/python.md."""
+        docs/pytorch.md#checkpoints."""
         for tensor in self._tensors.values():
             if tensor.name not in state:
                 refuse(f"the checkpoint has nothing for '{tensor.name}', but for {', '.join(state) or 'no tensor'}")
@@ -295,7 +295,7 @@ def hook(state: State, bucket: dist.GradBucket) -> torch.futures.Future[torch.Te
 
 def ddp_class(config: str = "", *, codecs: Optional[Mapping[str, str]] = None) -> type:
     """Returns a subclass of DistributedDataParallel that has the hook, for programs that wrap their model themselves
-    (docs/python.md). The attribute `gossamer` is the `State`. For a model in host memory the class ignores device_ids
+    (docs/pytorch.md). The attribute `gossamer` is the `State`. For a model in host memory the class ignores device_ids
     and output_device."""
 
     class DistributedDataParallel(torch.nn.parallel.DistributedDataParallel):

@@ -34,14 +34,14 @@ class Outer(TrainerCallback):
     """A callback by which the ranks take outer steps, instead of averaging their gradients in every step.
 
     The ranks flush before each evaluation, before each checkpoint and at the end. Each checkpoint gets the file
-    `gossamer_outer.pt`, and resumes on any number of ranks (docs/outer.md). This callback runs before the program's
-    other callbacks.
+    `gossamer_outer.pt`, and resumes on any number of ranks (docs/pytorch.md#checkpoints-of-trainers). This callback
+    runs before the program's other callbacks.
 
     Args:
         trainer: The Trainer that gets this callback.
         config: Settings as text, as for `gossamer.torch.Outer`.
-        local: The names of parameters, buffers and layers that stay each rank's own.
-        keep: Further objects that a flush makes alike, as for `gossamer.torch.Outer`.
+        local: The names of parameters, buffers and layers that stay local to each rank.
+        keep: Further objects that a flush synchronises, as for `gossamer.torch.Outer`.
 
     Attributes:
         outer: The `gossamer.torch.Outer` while a training runs, and otherwise None.

@@ -55,15 +55,15 @@ def compare_codecs(
     sample: Optional[int] = None,
 ) -> CodecTable:
     """Averages a model's gradients by each codec, on a ring of threads, and returns a `CodecTable`
-    (docs/reference/details/codecs.md). The call shows its progress on stderr.
+    (docs/codecs.md). The call shows its progress on stderr.
 
     gradients: a function that returns the gradient of a fresh batch, and that is called `ranks` x `calls` times. A
     gradient is a module after `backward()`, a dict or a list of arrays, or one array. You may also pass one gradient,
     or a list or an iterator of gradients. The table then says what it leaves out.
     codecs: their specs. None stands for all codecs with their defaults, also those of `register_codec`.
     ranks: the size of the ring.
-    calls: so many all-reduces show what error feedback does.
-    sample: so many values of each gradient are compared. None stands for about a million on eight ranks. Time and
+    calls: the number of all-reduces, which shows the effect of error feedback.
+    sample: the number of values compared in each gradient. None stands for about a million on eight ranks. Time and
     memory grow with this number, up to the model's size.
     """
     if not (isinstance(ranks, int) and 2 <= ranks <= 256):

@@ -24,11 +24,9 @@ int main(void) {
   const size_t count = size;
   int far = 0;
   goss_comm* comm = NULL;
-  goss_tensor* tensor = NULL;
   goss_step step;
   EXAMPLE;
   for (int i = 0; i < size; ++i) far += model[i] < 0.8F || model[i] > 1.2F;
-  goss_tensor_destroy(tensor);
   goss_comm_destroy(comm);
   return far > 0;
 }

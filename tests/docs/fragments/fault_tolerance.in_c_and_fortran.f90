@@ -3,12 +3,10 @@ program members
   use gossamer
   implicit none
   type(goss_comm) :: comm
-  type(goss_tensor) :: tensor
   type(goss_step) :: step
   real, target :: model(4096) = 0, gradient(4096)
   EXAMPLE
   if (any(abs(model - 1) > 0.2)) error stop "the members have not learnt from each other"
-  call goss_tensor_destroy(tensor)
   call goss_comm_destroy(comm)
 contains
   subroutine gradient_of(weights, batch, slope)

@@ -63,6 +63,7 @@ class BucketLayout:
                 small.append(torch.arange(start, self._count))
             else:
                 self._parts.append(_Part(tensor, start))
+        self._parts.sort(key=lambda part: part.tensor.name)  # DDP reorders a bucket after its first step.
         # A wrapper of the hook may have cast the buffer. The calls on views refuse that.
         self._is_plain = buffer.device.type == "cpu" and all(each.dtype == buffer.dtype for each in parameters)
         self._small = torch.cat(small).to(buffer.device) if small else None

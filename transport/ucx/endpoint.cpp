@@ -11,6 +11,7 @@
 #include <cstring>
 #include <exception>
 #include <sstream>
+#include <thread>
 #include <utility>
 
 #include "base/blob.hpp"
@@ -27,6 +28,7 @@ namespace {
 /// Stands before UCX's bytes in an address, because UCX does not check them.
 constexpr std::uint64_t kMagic = 0x7863756D'61736F67;  // "gosamucx"
 constexpr double kCloseSeconds = 0.5;                  // Closing waits so long for messages, and again for connections.
+constexpr auto kPauseForRoom = std::chrono::microseconds(20);  // A peer takes longer to empty its queue.
 
 Status outcome_of(ucs_status_t status) noexcept {
   switch (status) {
@@ -343,6 +345,7 @@ bool UcxEndpoint::progress() {
   const bool moved = api().ucp_worker_progress(worker_) != 0;
   // Completed operations come first: a message that has arrived counts, even if its sender failed right after.
   const bool delivered = deliver_completed();
+  if (moved || delivered) was_busy_ = false;
   if (!any_failure_unreported_) return moved || delivered;
   fail_pending();
   return true;
@@ -361,7 +364,11 @@ void UcxEndpoint::abandon(Transfer& transfer) noexcept {
 bool UcxEndpoint::arm() {
   if (operations_.any_completed() || any_failure_unreported_) return false;
   const ucs_status_t status = api().ucp_worker_arm(worker_);
-  if (status == UCS_ERR_BUSY) return false;
+  // UCX has no event for room in a peer's queue in shared memory, and stays busy while a send waits for that room. A
+  // sender that spun meanwhile would keep a peer on the same core from making it.
+  const bool is_busy = status == UCS_ERR_BUSY;
+  if (std::exchange(was_busy_, is_busy) && is_busy) std::this_thread::sleep_for(kPauseForRoom);
+  if (is_busy) return false;
   if (status != UCS_OK) fail(Status::system, status_sentence("arming the event descriptor", status));
   // Verbs promise an event only for completions after the arming, and UCX does not look for earlier completions.
   if (settings_.purpose == Purpose::memory_and_tcp) return true;

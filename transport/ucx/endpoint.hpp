@@ -89,6 +89,7 @@ class UcxEndpoint final : public Endpoint {
   LinkCheck link_check_;
   std::optional<CacheGuard> cache_guard_;  ///< empty unless UCX may register buffers
   bool any_failure_unreported_ = false;
+  bool was_busy_ = false;                 ///< UCX has refused the last arm(), and nothing has moved since
   bool is_check_due_ = false;             ///< a peer has failed since check_link()
   bool any_loss_ = false;                 ///< that take_lost_peer() may not have returned yet
   mutable std::mutex description_mutex_;  ///< for describe(), which any thread may call, and halt()

@@ -74,6 +74,10 @@ class BlockCodec : public DenseCodec {
     return kernels::is_hop_block(block_) ? code_format() : std::nullopt;
   }
 
+  /// From now on chunks begin where a block of the whole tensor does. Only for a codec with a fused_format().
+  void align_chunks() noexcept { grain_ = block_; }
+  [[nodiscard]] std::size_t grain() const noexcept final { return grain_; }
+
   /// Values of a whole block, in a chunk of `count` values.
   [[nodiscard]] std::size_t block_for(std::size_t count) const noexcept;
   /// Calls work(first value, values) for the pieces of a chunk of `count` values, on several threads if any are free.
@@ -143,6 +147,7 @@ class BlockCodec : public DenseCodec {
 
   std::size_t block_;
   std::size_t floats_;
+  std::size_t grain_ = 1;
 };
 
 }  // namespace gossamer

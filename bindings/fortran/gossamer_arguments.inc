@@ -5,7 +5,7 @@
       a10(..), a11(..), a12(..), a13(..), a14(..), a15(..), a16(..)
     integer(c_int), intent(in), optional :: op
     type(goss_samples), intent(in), optional :: mine
-    type(goss_samples), intent(inout), optional :: all
+    type(goss_samples), intent(inout), target, optional :: all
     integer, intent(in), optional :: model
     integer(c_int), intent(out), optional :: status
     integer, intent(in), optional :: exact(:)

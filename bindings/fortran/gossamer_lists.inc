@@ -1,14 +1,15 @@
   ! Means and sums of plain arrays, without registration. Part of the module `gossamer`, which includes this file.
   !
-  ! goss_allreduce_arrays takes a list of entries, or the arrays themselves. Arguments need no `target`, and cannot move
-  ! before the call. A generic name cannot tell type(*) from a list, so the first array has a type.
+  ! goss_allreduce_arrays takes a list of entries, or the arrays themselves. Outside of steps, arguments need no
+  ! `target`, and cannot move before the call. A generic name cannot tell type(*) from a list, so the first array has a
+  ! type.
 
   recursive subroutine allreduce_list(comm, arrays, op, mine, all, model, status, exact)
     type(goss_comm), intent(in) :: comm
     type(goss_array), intent(in) :: arrays(:)
     integer(c_int), intent(in), optional :: op
     type(goss_samples), intent(in), optional :: mine
-    type(goss_samples), intent(inout), optional :: all
+    type(goss_samples), intent(inout), target, optional :: all
     integer, intent(in), optional :: model
     integer(c_int), intent(out), optional :: status
     integer, intent(in), optional :: exact(:)
@@ -70,7 +71,7 @@
     integer, intent(in) :: places ! that `exact` may name, since the last arguments may not be allocated
     integer(c_int), intent(in), optional :: op
     type(goss_samples), intent(in), optional :: mine
-    type(goss_samples), intent(inout), optional :: all
+    type(goss_samples), intent(inout), target, optional :: all
     integer, intent(in), optional :: model, exact(:)
     type(c_array) :: entries(size(arrays))
     character(200) :: words

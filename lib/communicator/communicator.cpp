@@ -116,9 +116,7 @@ std::vector<TensorSlot*> Communicator::create_tensors(std::span<Registration> wa
 }
 
 std::vector<TensorSlot*> Communicator::create_alone(std::span<Registration> wanted) {
-  std::vector<TensorSlot*> slots = add_tensors(registrar_->make_alone(wanted), wanted);
-  tensors_.sort_lists_of_steps();
-  return slots;
+  return add_tensors(registrar_->make_alone(wanted), wanted);
 }
 
 std::vector<TensorSlot*> Communicator::add_tensors(Registrar::Tensors tensors, std::span<Registration> wanted) {

@@ -105,8 +105,7 @@ class Communicator {
   std::vector<TensorSlot*> create_tensors(CallHeader::Kind kind, std::span<Registration> wanted);
   /// The same in a TeamCall that goes by the name of the first tensor.
   std::vector<TensorSlot*> create_tensors(std::span<Registration> wanted);
-  /// Registers the tensors of a list of arrays that is_of_step, without a word to the other ranks. Where ranks share
-  /// memory, the tensors make no calls before change_team().
+  /// Registers tensors without a word to the other ranks. They use no shared memory before change_team().
   std::vector<TensorSlot*> create_alone(std::span<Registration> wanted);
   void destroy_tensor(TensorSlot& slot);
   /// Restores a state that goss_tensor_save has written.

@@ -14,9 +14,9 @@ namespace gossamer {
 /// The list of goss_allreduce_arrays to which a tensor belongs.
 struct ArrayPlace {
   int model = 0;
-  std::uint64_t shapes = 0;  ///< This is a hash of the types and shapes of all arrays in the list.
-  bool is_exact = false;     ///< The program has asked that this tensor's array stay uncompressed.
-  bool is_of_step = false;   ///< The list first came within a member's step, so newcomers learn of it from the members.
+  std::uint64_t shapes = 0;   ///< This is a hash of the types and shapes of all arrays in the list.
+  bool is_exact = false;      ///< The program has asked that this tensor's array stay uncompressed.
+  bool is_of_member = false;  ///< Under on_failure=shrink, newcomers learn the list from the members.
 
   /// Saved states depend on these words.
   [[nodiscard]] std::string name() const { return sentence("model ", model, ", list ", shapes % 100'000'000); }

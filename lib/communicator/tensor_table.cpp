@@ -155,10 +155,10 @@ std::vector<TensorSlot*> TensorTable::registered() const {
   return slots;
 }
 
-void TensorTable::sort_lists_of_steps() {
+void TensorTable::sort_lists_of_members() {
   const Lock lock(mutex_);
   std::ranges::stable_sort(slots_, {}, [](const std::unique_ptr<TensorSlot>& slot) {
-    return slot->is_of_step() ? std::optional(std::pair(slot->array->model, slot->array->shapes)) : std::nullopt;
+    return slot->is_of_member() ? std::optional(std::pair(slot->array->model, slot->array->shapes)) : std::nullopt;
   });
 }
 

@@ -38,7 +38,7 @@ struct TensorSlot {
   /// Sets all of `result` to NaN. A loss scaler answers with another scale, so the residual of the old one is dropped.
   void spoil(MutableBytes result);
   /// See ArrayPlace.
-  [[nodiscard]] bool is_of_step() const noexcept { return array && array->is_of_step; }
+  [[nodiscard]] bool is_of_member() const noexcept { return array && array->is_of_member; }
   [[nodiscard]] CoroutineHome& home() const noexcept { return tensor->home(); }
 
   Communicator* comm;
@@ -93,9 +93,8 @@ class TensorTable {
   std::unique_ptr<Tensor> replace(TensorSlot& slot, std::unique_ptr<Tensor> tensor, std::string_view reason = {});
   /// In the order of their registration, but see the next function.
   [[nodiscard]] std::vector<TensorSlot*> registered() const;
-  /// Puts the lists of arrays that first came within steps last, and in one order on all members: a newcomer may have
-  /// met them in another order.
-  void sort_lists_of_steps();
+  /// Puts the members' lists of arrays last, and in one order on all members: a newcomer may have met them in another.
+  void sort_lists_of_members();
 
   /// The name of the registered tensor with this Tag::id_of(). It is empty if there is no such tensor.
   [[nodiscard]] std::string name_of(std::uint32_t id) const;

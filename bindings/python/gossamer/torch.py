@@ -108,6 +108,8 @@ class State(Stateful):
         self.comm = comm_for(device, config, dist.group.WORLD if group is None else group)
         self._order = LaunchOrder() if sums_by_nccl(self.comm) else None
         expect_all_or_none_weighted(self.comm, weighted)
+        # On a device the tensors of a list would share no messages.
+        self._are_all_on_host = self.comm.allreduce(array.array("i", [device is None or device.type == "cpu"]), "min")[0] == 1
         large = {name: codec_of.get(name) for name, each in self._parameters.items() if each.numel() >= SMALL}
         self._tensors = self._register(large)
         # Only tensors can be in a weighted average. The small ones remember nothing, and are in no checkpoint.
@@ -259,7 +261,7 @@ class State(Stateful):
                 mistake = _stale(f"the model has {[*names, 'parameters'][0]}, which the State has not")
                 left_out.add(len(tensors))
             tensors.append(tensor)
-        layout = BucketLayout(parameters, tensors, left_out, buffer)
+        layout = BucketLayout(parameters, tensors, left_out, buffer, lists_short=self._are_all_on_host)
         if mistake is None:
             self._layouts[ids] = layout
         return layout, mistake

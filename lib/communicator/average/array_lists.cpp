@@ -22,11 +22,11 @@ std::span<TensorSlot* const> ArrayLists::find(const Description& list) {
   return found == lists_.end() ? std::span<TensorSlot* const>() : found->second.slots;
 }
 
-std::vector<Registration> ArrayLists::registrations_of(const Description& list, bool is_of_step) {
+std::vector<Registration> ArrayLists::registrations_of(const Description& list, bool is_of_member) {
   const Key key = key_of(list);
   std::vector<Registration> wanted;
   for (const auto& [dtype, is_exact, rows, columns] : list.shapes) {
-    const ArrayPlace place{list.model, key.second, is_exact != 0, is_of_step};
+    const ArrayPlace place{list.model, key.second, is_exact != 0, is_of_member};
     Shape shape{static_cast<DType>(dtype), {rows, columns}};
     if (rows == 1) shape.dims = {columns};
     wanted.push_back({.name = sentence("array ", wanted.size(), " of ", place.name()),
@@ -40,7 +40,7 @@ std::vector<Registration> ArrayLists::registrations_of(const Description& list, 
 /// Other ranks may be in an average of a list that they know. So the ranks first compare the new list in an average.
 /// Its weights count the ranks that can do without the oldest list.
 std::span<TensorSlot* const> ArrayLists::add(Communicator& comm, const Description& list) {
-  std::vector<Registration> wanted = registrations_of(list, false);
+  std::vector<Registration> wanted = registrations_of(list, comm.team().config.shrinks);
   std::unique_lock lock(mutex_);
   const std::optional<Key> oldest = list_to_evict(list.model);
   const Samples vote{.weight = oldest && !lists_.at(*oldest).is_handed_out ? 1.0 : 0.0};
@@ -51,43 +51,52 @@ std::span<TensorSlot* const> ArrayLists::add(Communicator& comm, const Descripti
   if (oldest) evict(*oldest, votes == comm.team().size);
   std::vector<TensorSlot*> slots = comm.create_tensors(wanted);
   lock.lock();
-  return (lists_[key_of(list)] = {.slots = std::move(slots), .last_call = ++calls_}).slots;
+  return insert(comm, list, std::move(slots));
 }
 
-std::span<TensorSlot* const> ArrayLists::add_in_step(Communicator& comm, const Description& list) {
+/// The caller has locked mutex_.
+std::span<TensorSlot* const> ArrayLists::insert(Communicator& comm, const Description& list,
+                                                std::vector<TensorSlot*> slots) {
+  List& added = lists_[key_of(list)] = {.slots = std::move(slots), .last_call = ++calls_};
+  if (!added.slots.front()->is_of_member()) return added.slots;
+  added.of_member = {list.model, list.shapes};
+  comm.tensors().sort_lists_of_members();
+  return added.slots;
+}
+
+std::span<TensorSlot* const> ArrayLists::add_alone(Communicator& comm, const Description& list) {
   const std::lock_guard lock(mutex_);
   if (list_to_evict(list.model)) {
     fail(Status::argument, "model ", list.model, " brings a further list of shapes, but members keep at most ",
          kMaxListsOfModel, " lists of a model, and ", kMaxLists, " in all: pad the arrays to fewer sizes");
   }
   std::vector<Registration> wanted = registrations_of(list, true);
-  List added{.slots = comm.create_alone(wanted), .of_step = Description{list.model, list.shapes}};
-  return (lists_[key_of(list)] = std::move(added)).slots;
+  return insert(comm, list, comm.create_alone(wanted));
 }
 
-std::vector<ArrayLists::Description> ArrayLists::lists_of_steps() {
+std::vector<ArrayLists::Description> ArrayLists::lists_of_members() {
   const std::lock_guard lock(mutex_);
   std::vector<Description> found;
   for (const auto& [key, list] : lists_) {
-    if (list.of_step) found.push_back(*list.of_step);
+    if (list.of_member) found.push_back(*list.of_member);
   }
   return found;
 }
 
-/// A newcomer has a list too many if it has followed a step that the members have yet to make.
-void ArrayLists::set_lists_of_steps(Communicator& comm, std::span<const Description> lists) {
+/// A newcomer has a list too many if it is ahead of the members in its program.
+void ArrayLists::set_lists_of_members(Communicator& comm, std::span<const Description> lists) {
   std::set<Key> wanted;
   for (const Description& list : lists) wanted.insert(key_of(list));
-  for (const Description& own : lists_of_steps()) {
+  for (const Description& own : lists_of_members()) {
     if (wanted.contains(key_of(own))) continue;
-    evict(key_of(own), true);
+    forget(own);
     if (!find(own).empty()) {
       fail(Status::mismatch, "this process has the tensors of a list of model ", own.model,
            " that the members have not passed to goss_allreduce_arrays");
     }
   }
   for (const Description& list : lists) {
-    if (find(list).empty()) add_in_step(comm, list);
+    if (find(list).empty()) add_alone(comm, list);
   }
 }
 

@@ -46,13 +46,15 @@ class ArrayLists {
   [[nodiscard]] std::span<TensorSlot* const> find(const Description& list);
   /// Collective. Registers the tensors of a new list, which is not empty.
   std::span<TensorSlot* const> add(Communicator& comm, const Description& list);
-  /// The same within a member's step, where no other rank hears of it; see Communicator::create_alone(). Such a list is
-  /// never evicted, and evicts none.
-  std::span<TensorSlot* const> add_in_step(Communicator& comm, const Description& list);
-  /// The lists that add_in_step() has registered, without their places.
-  [[nodiscard]] std::vector<Description> lists_of_steps();
-  /// Makes these the lists of steps, for a newcomer.
-  void set_lists_of_steps(Communicator& comm, std::span<const Description> lists);
+  /// The same within a member's step, where no other rank hears of it; see Communicator::create_alone(). No list makes
+  /// room for this one.
+  std::span<TensorSlot* const> add_alone(Communicator& comm, const Description& list);
+  /// Under on_failure=shrink these are all lists, without their places.
+  [[nodiscard]] std::vector<Description> lists_of_members();
+  /// Gives a newcomer these lists, and no others.
+  void set_lists_of_members(Communicator& comm, std::span<const Description> lists);
+  /// Destroys the list's tensors, unless the program has handles to them.
+  void forget(const Description& list) { evict(key_of(list), true); }
   /// Destroys the tensors of all lists of a model. Throws `argument`, and destroys nothing, if a tensor is busy.
   void free(int model);
   // The next functions take a list that has been added.
@@ -72,11 +74,12 @@ class ArrayLists {
     bool is_handed_out = false;  // by this rank
     bool is_kept = false;        // The ranks know that one of them has handed the list out.
     SharedResiduals residuals{};
-    std::optional<Description> of_step{};  // It is empty unless add_in_step() has registered the list.
+    std::optional<Description> of_member{};  // It is empty unless on_failure=shrink.
   };
 
   [[nodiscard]] static Key key_of(const Description& list) noexcept;
-  [[nodiscard]] static std::vector<Registration> registrations_of(const Description& list, bool is_of_step);
+  [[nodiscard]] static std::vector<Registration> registrations_of(const Description& list, bool is_of_member);
+  std::span<TensorSlot* const> insert(Communicator& comm, const Description& list, std::vector<TensorSlot*> slots);
   [[nodiscard]] std::optional<Key> list_to_evict(int model) const;
   void evict(Key key, bool do_all_agree);
 

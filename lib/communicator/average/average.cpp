@@ -81,10 +81,13 @@ void Average::describe_call() {
   if (title_.empty() || items_.size() != last_length || of_arrays_ != header_.of_arrays) make_title();
 }
 
-/// A transcript is of one tensor, so the tensors travel alone while newcomers follow.
+/// With headers all tensors travel alone. A transcript needs that, since it is of one tensor, and so do data on a
+/// device, whatever the rank's weight.
 void Average::lay_out_packed_sums() {
   PackedSum::lay_out(list_, packed_);
-  header_.needs_headers |= !packed_.empty() && std::ranges::any_of(list_, &ListedTensor::has_transcript);
+  header_.needs_headers |= std::ranges::any_of(list_, [](const ListedTensor& each) {
+    return each.is_on_device() || (each.is_packed() && each.has_transcript());
+  });
 }
 
 std::size_t Average::memory_bytes() const noexcept {
@@ -230,8 +233,10 @@ Task Average::sum_each(bool skips_small) {
     request.is_watched = false;
     sums_.push_back(tensor.all_reduce(request));
   }
-  for (PackedSum& packed : std::span(packed_).first(findings_.needs_headers ? 0 : packed_.size()))
+  for (PackedSum& packed : packed_) {
+    if (packed.is_empty() || findings_.needs_headers) continue;
     sums_.push_back(packed.run({.op = header_.of_sums ? Op::sum : Op::mean, .is_agreed = true, .is_watched = false}));
+  }
   return sums_.empty() ? Task() : side_by_side(plan().call(), sums_);
 }
 

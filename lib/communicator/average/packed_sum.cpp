@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/checksum.hpp"
+#include "compress/dense_codec.hpp"
 #include "lib/plan/convert.hpp"
 #include "lib/plan/tensor_memory.hpp"
 
@@ -44,9 +45,8 @@ void PackedSum::lay_out(std::span<ListedTensor> list, std::vector<PackedSum>& su
     sum.count_ += count;
   }
   sums.resize(used);
-  std::erase_if(sums, [](const PackedSum& sum) { return sum.parts_.size() == 1; });
   try {
-    for (PackedSum& sum : sums) sum.allocate();
+    for (PackedSum& sum : sums) sum.parts_.size() > 1 ? sum.allocate() : void(sum = PackedSum());
   } catch (...) {
     sums.clear();
     throw;
@@ -67,6 +67,8 @@ void PackedSum::allocate() {
   allocating_for(name, shape, [&] {
     PlanSpec spec{.name = name, .shape = shape, .codec = make_codec(first.codec_spec(), shape)};
     spec.codec.dense_calls = 0;  // The tensors have made them.
+    spec.codec.automatic = false;
+    spec.codec.codec->stepwise()->in_blocks()->align_chunks();
     spec.is_between_ranks = true;
     plan_.reset();
     values_.resize(shape.bytes());

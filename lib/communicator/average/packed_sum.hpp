@@ -18,10 +18,14 @@ class PackedSum {
   /// data are in host memory come to the same result.
   static void lay_out(std::span<ListedTensor> list, std::vector<PackedSum>& sums);
 
+  /// A single tensor of its codec travels alone, and leaves the sum empty.
+  [[nodiscard]] bool is_empty() const noexcept { return parts_.empty(); }
   /// Takes the place of the tensors' own all-reduces, for a request that is_agreed.
   Task run(SumRequest request);
 
-  [[nodiscard]] std::size_t memory_bytes() const noexcept { return values_.bytes().size() + plan_->memory_bytes(); }
+  [[nodiscard]] std::size_t memory_bytes() const noexcept {
+    return plan_ ? values_.bytes().size() + plan_->memory_bytes() : 0;
+  }
   [[nodiscard]] CoroutineHome& home() noexcept { return plan_->home(); }
 
  private:

@@ -145,7 +145,7 @@ void Newcomer::arrive(Chunks& chunks) {
   lacks_followup_ = is_awaited_ && chunks.front().has_followup;
   members_ = static_cast<int>(chunks.size());
   if (!chunks.front().tensors) return;
-  training_.lists.set_lists_of_steps(*training_.comm, StateTransfer::lists_in(chunks));
+  training_.lists.set_lists_of_members(*training_.comm, StateTransfer::lists_in(chunks));
   restore_tensors(StateTransfer::tensors_in(chunks, *training_.comm));
 }
 
@@ -201,7 +201,10 @@ bool Newcomer::end_step() {
   std::optional<Chunks> chunks = await_next_chunks();
   common_models_.reset();
   training_.exchanged_between_steps.clear();
-  if (!chunks) return true;
+  if (!chunks) {
+    training_.log.restore();
+    return true;
+  }
   try {
     const auto [results, checksums] = StateTransfer::results_in(*chunks);
     training_.log.take_results(results, checksums);
@@ -211,6 +214,7 @@ bool Newcomer::end_step() {
     if (error.status() != Status::corrupt) throw;
     Log(-1, training_.config.log).info("cannot follow the members, who will wait instead: ", error.what());
     request_.can_follow = false;
+    training_.log.restore();
     return false;
   }
   return true;

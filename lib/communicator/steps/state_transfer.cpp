@@ -96,7 +96,7 @@ void StateTransfer::send(group::NodeThread& node, Audiences::value_type audience
   if (chunk.has_followup) lacking_followup_[transfer] = to;
   if (is_awaited || (is_first && mixes)) {
     chunk.tensors = states_from(chunk.rank, chunk.ranks, comm, !is_first);
-    std::vector<ArrayLists::Description> lists = training.lists.lists_of_steps();
+    std::vector<ArrayLists::Description> lists = training.lists.lists_of_members();
     if (chunk.rank == 0) chunk.lists = group::pack(lists);
   }
   node.send_chunk(to, std::move(chunk));

@@ -37,7 +37,7 @@ class StateTransfer {
   };
   /// Joins the members' chunks of a step's results. Throws `corrupt` if they do not belong together.
   static JoinedResults results_in(std::span<const group::SnapshotChunk> chunks);
-  /// Returns the members' ArrayLists::lists_of_steps(), from chunks that have tensors. Throws `corrupt`.
+  /// Returns the members' ArrayLists::lists_of_members(), from chunks that have tensors. Throws `corrupt`.
   static std::vector<ArrayLists::Description> lists_in(std::span<const group::SnapshotChunk> chunks);
   /// Returns the codecs and states of all tensors. The states refer to the chunks. Throws `corrupt`.
   static std::vector<CarriedTensor> tensors_in(std::span<group::SnapshotChunk> chunks, const Communicator& comm);

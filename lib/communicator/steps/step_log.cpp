@@ -8,6 +8,7 @@
 #include "lib/communicator/average/average.hpp"
 #include "lib/outer/fragments.hpp"
 #include "lib/plan/convert.hpp"
+#include "lib/tensor/state_part.hpp"
 
 namespace gossamer {
 namespace {
@@ -160,7 +161,7 @@ void StepLog::post(const AverageList& list, Communicator::Form form, Fate fate) 
       fail(Status::argument, "the data of '", slot->tensor->name(), "' are NULL");
     }
     // SharedResiduals may have given the tensor another residual since the step's first exchange.
-    if (list.of_arrays && has_states_ && slot->tensor->plan().state().is_edited) save_state(*slot);
+    if (list.of_arrays && has_states_ && StatePart(*slot->tensor).state.is_edited) save_state(*slot);
     if (has_input(data)) save_input({*slot, {data, Op::mean}});
   }
   const auto average = std::make_shared<PostedAverage>(PostedAverage{list});
@@ -346,7 +347,7 @@ void StepLog::restore_input(const Posted& call) {
 void StepLog::commit() {
   for (const Posted& call : calls_) {
     const TensorSlot& slot = call.wanted.slot;
-    if (call.average && !call.error) call.average->set_total(call.average->total);
+    if (call.average && call.average->list.of_arrays && !call.error) call.average->set_total(call.average->total);
     if (!call.wanted.is_mix || slot.mix_mode == MixMode::apart) continue;
     if (call.error && slot.tensor->fragments() == nullptr) restore_input(call);  // Some fragments may have results.
     if (!call.error && call.wanted.is_deferred) slot.tensor->gossip()->commit();

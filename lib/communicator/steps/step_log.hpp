@@ -52,7 +52,7 @@ class StepLog {
   void repeat();
   /// Puts the inputs back.
   void restore();
-  /// Ends the mixes in place and hands out the sums of weights, when all members have the step's results.
+  /// Ends the mixes in place and hands out the samples of lists of arrays, when all members have the step's results.
   void commit();
 
   struct Results {

@@ -175,6 +175,7 @@ Steps::Step Steps::begin() {
   const TimeBlocked::Span blocked(training_.comm->team().observations->blocked);
   has_begun_ = true;
   training_.log.begin();
+  new_lists_.clear();
   or_leave([this] {
     std::optional<Step> step;
     while (!step) {
@@ -247,14 +248,16 @@ void Steps::post(const AverageList& list, Communicator::Form form) {
   post([&](StepLog::Fate fate) { training_.log.post(list, form, fate); });
 }
 
-/// To open shared memory is a collective call, which a death could cut short. So the members enter another view for
-/// that, at the end of the step, and make the step's calls there.
 std::span<TensorSlot* const> Steps::add_list(const ArrayLists::Description& list) {
-  const std::span<TensorSlot* const> slots = training_.lists.add_in_step(*training_.comm, list);
+  const std::span<TensorSlot* const> slots = training_.lists.add_alone(*training_.comm, list);
   training_.log.note_registration(slots);
-  const Member* const member = std::get_if<Member>(&state_);
-  if (member != nullptr && training_.comm->team().host) try_or_leave([&] { member->give_up_view(); });
+  new_lists_.push_back(list);
   return slots;
+}
+
+bool Steps::has_mismatch() const {
+  const std::optional<Error> error = training_.log.common_error();
+  return error && error->status() == Status::mismatch;
 }
 
 /// If this process leaves the group here, the end of the step says so.
@@ -280,10 +283,17 @@ void Steps::end() {
     training_.exchanged_between_steps.clear();
   });
   if (training_.log.exchanges() > 0) training_.comm->period_clock().restart(Clock::now());
-  if (const std::optional<Error> error = training_.log.common_error()) throw Error(*error);
+  const std::optional<Error> error = training_.log.common_error();
+  if (has_mismatch()) {  // The members may have registered different lists.
+    for (const ArrayLists::Description& list : new_lists_) training_.lists.forget(list);
+  }
+  if (error) throw Error(*error);
 }
 
+/// A new list gets its shared memory by a collective call, which a death could cut short. So the members enter another
+/// view for that, and repeat the step there. The list's call has shown that they are all in this step.
 bool Steps::end_step(Member& member) {
+  if (!new_lists_.empty() && training_.comm->team().host && !has_mismatch()) member.give_up_view();
   if (!member.end_step()) return false;
   drops_ = 0;
   // These are not the numbers of the newest view, which some members may know already and others not.
@@ -316,7 +326,7 @@ void Steps::describe_program() {
   for (const char letter : training_.config.compared()) text += letter == ' ' ? '\n' : letter;
   text += "\n";
   for (const TensorSlot* const slot : training_.comm->tensors().registered()) {
-    if (slot->is_of_step()) continue;
+    if (slot->is_of_member()) continue;
     const Shape& shape = slot->tensor->shape();
     text += sentence("tensor '", slot->tensor->name(), "' of ", name_of(shape.dtype), ", dims");
     for (const std::size_t each : shape.dims) text += sentence(" ", each);

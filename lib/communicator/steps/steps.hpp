@@ -98,6 +98,7 @@ class Steps {
   std::optional<Step> advance(Member& member);
   bool end_step(Member& member);
   void post(FunctionRef<void(StepLog::Fate)> to_log);
+  [[nodiscard]] bool has_mismatch() const;
   void describe_program();
   void warn_of_other_groups(int rank);
   /// It is null in the state Left.
@@ -119,6 +120,7 @@ class Steps {
   std::set<std::uint64_t> other_groups_;  // A warning has named these groups.
   int drops_ = 0;                         // The members have dropped this process so often since its last commit.
   std::string drop_cause_;
+  std::vector<ArrayLists::Description> new_lists_;  // They have first come in this step.
 };
 
 }  // namespace gossamer

@@ -88,7 +88,7 @@ struct SnapshotChunk {
   bool is_awaited = false;  ///< The members wait for the newcomer before this step.
   /// The small blocks of the kept memory come next, as the chunk of the following step.
   bool has_followup = false;
-  Blob lists{};  ///< With `tensors`, rank 0 describes the lists of arrays that first came within steps.
+  Blob lists{};  ///< With `tensors`, rank 0 describes the lists of goss_allreduce_arrays.
 };
 
 struct Envelope {

@@ -78,8 +78,8 @@ struct View {
     return place == members.end() ? -1 : static_cast<int>(place - members.begin());
   }
   /// The batch of rank 0 in a step from `step` on. The other ranks have the following ones.
-  [[nodiscard]] std::uint64_t first_batch(std::uint64_t of_step) const noexcept {
-    return batch + (of_step - step) * members.size();
+  [[nodiscard]] std::uint64_t first_batch(std::uint64_t of_member) const noexcept {
+    return batch + (of_member - step) * members.size();
   }
   bool operator==(const View&) const = default;
 };

@@ -235,9 +235,10 @@ TEST_CASE("short compressed arrays share messages, and each keeps its own scales
   // A scale that two arrays shared would round the smaller array to zero.
   const std::array scales = {1e6, 1e-6, 1.0, 1e3, 1.0, 1e-9, 1.0, 1e12};
   constexpr int kCalls = 4;
-  for (const int ranks : {1, 2, 5}) {
+  for (const int ranks : {1, 2, 7}) {
     for (const auto& [keys, bound] : {std::pair("codec=int8 node=off", 0.03),
                                       {"codec=int4 node=off", 0.3},
+                                      {"codec=int8:block=512 node=off", 0.03},
                                       {"codec=bf16:ef=on", 0.02},
                                       {"codec=int8:dense_calls=2 transport=tcp node=off", 0.03}}) {
       const auto size = static_cast<std::size_t>(ranks);

@@ -308,6 +308,33 @@ TEST_CASE("lists of arrays that first come within steps outlast a departure, and
   }
 }
 
+TEST_CASE("a new list disturbs no call before its step, and lists that differ are forgotten") {
+  for (const char* keys : {"codec=int8 node=off", "codec=int8 node=on", ""}) {
+    INFO(std::string(keys));
+    const std::string config = shrinking(keys);
+    ThreadGroup group(3);
+    run_ranks(3, [&](int rank) {
+      const CommHandle comm = make_comm(group, rank, config);
+      const TensorHandle tensor = make_tensor(comm.get(), "w", {kCount}, "");
+      std::vector<float> data(kCount, static_cast<float>(rank));
+      goss_request* request = nullptr;
+      ok(goss_ibroadcast(tensor.get(), data.data(), 0, &request), "goss_ibroadcast");
+      if (rank == 2) std::this_thread::sleep_for(std::chrono::milliseconds(50));  // The others are in the step by now.
+      ok(goss_wait(&request), "the broadcast before the step");
+      for (const bool differs : {false, true, false}) {
+        std::ranges::fill(data, 1.0F);
+        const goss_array array{data.data(), GOSS_FLOAT32, 1, differs && rank == 1 ? kCount - 1 : kCount};
+        begin(comm.get());
+        ok(goss_allreduce_arrays(comm.get(), 0, 1, &array, GOSS_SUM, nullptr, nullptr), "goss_allreduce_arrays");
+        const goss_status status = goss_step_end(comm.get());
+        expect(status == (differs ? GOSS_ERR_MISMATCH : GOSS_OK), "the step ends with ", goss_last_error());
+        expect(std::abs(data[0] - (differs ? 1.0F : 3.0F)) < 0.1F, "a sum of ", data[0]);
+        expect(comm->communicator->tensors().registered().size() == 2, "a list too many or too few");
+      }
+    });
+  }
+}
+
 TEST_CASE("the transcript of a sum is the same on all ranks, short, and gives the result") {
   for (const char* codec :
        {"int8", "int4", "bf16", "efsign", "qsgd", "topk:ratio=0.05", "powersgd", "topk:ratio=0.05,reduce=allgather"}) {

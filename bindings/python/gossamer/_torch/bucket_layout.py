@@ -41,6 +41,7 @@ class BucketLayout:
     Args:
         tensors: The tensor of each parameter. Gradients without one travel together, uncompressed.
         left_out: The places of parameters whose gradients do not travel.
+        lists_short: Whether short gradients share a call. All ranks must say the same.
     """
 
     def __init__(
@@ -49,6 +50,8 @@ class BucketLayout:
         tensors: Sequence[Optional[Tensor]],
         left_out: Collection[int],
         buffer: torch.Tensor,
+        *,
+        lists_short: bool,
     ) -> None:
         self._forms = _forms_of(parameters, buffer)
         self._parts: list[_Part] = []
@@ -68,8 +71,7 @@ class BucketLayout:
         self._is_plain = buffer.device.type == "cpu" and all(each.dtype == buffer.dtype for each in parameters)
         self._small = torch.cat(small).to(buffer.device) if small else None
         listed = [part for part in self._parts if math.prod(part.tensor.shape) <= _MAX_LISTED]
-        # An average would copy each short gradient of a device to the host by itself.
-        self._listed = listed if self._is_plain and len(listed) > 1 else []
+        self._listed = listed if lists_short and len(listed) > 1 else []
         self._alone = [part for part in self._parts if not self._listed or math.prod(part.tensor.shape) > _MAX_LISTED]
 
     def fits(self, parameters: Sequence[torch.Tensor], buffer: torch.Tensor) -> bool:

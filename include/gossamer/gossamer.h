@@ -1254,6 +1254,14 @@ GOSS_API size_t goss_moments_count(size_t rows, size_t columns);
 GOSS_API goss_status goss_moments_sum(const goss_moments* moments, double weight, uint16_t* sums);
 GOSS_API goss_status goss_moments_fit(const goss_moments* moments, const uint16_t* own, const uint16_t* all, int ranks);
 
+/* A hash of `count` words in host memory, by which bindings compare weights. It is a sum, so a framework can compute
+ * the same number on any device. Word i, counted from 1, is multiplied by (p ^ p >> 29) | 1, where p is i times
+ * 0x5851F42D4C957F2D. These numbers are signed, have 64 bits and wrap around. Words of 2 and 4 bytes are signed, too,
+ * and single bytes are not. Checkpoints contain such hashes. Thread-safe.
+ *
+ * Errors: ARGUMENT (word_bytes is not 1, 2 or 4). */
+GOSS_API goss_status goss_fingerprint(const void* words, size_t count, size_t word_bytes, int64_t* fingerprint);
+
 /* Arranges that done(context, status) is called once when the request's call has ended. `done` runs on the thread that
  * moves the messages. If the call has already ended, `done` runs at once on the calling thread. Never blocks.
  *

@@ -1,5 +1,6 @@
 // What adapters to other languages need: their arrays have a type, which they compare with the tensor's.
 #include "base/interruption.hpp"
+#include "compress/kernels/fingerprint.hpp"
 #include "lib/api/guard.hpp"
 #include "transport/ucx/loader.hpp"
 
@@ -20,6 +21,17 @@ void goss_set_interrupt(goss_interrupt is_asked) {
 
 goss_status goss_set_ucx_fallback(const char* folder) {
   return guard([&] { ucx::set_fallback_folder(&required(folder, "folder")); });
+}
+
+goss_status goss_fingerprint(const void* words, size_t count, size_t word_bytes, int64_t* fingerprint) {
+  return guard([&] {
+    if (word_bytes != 1 && word_bytes != 2 && word_bytes != 4)
+      fail(Status::argument, "word_bytes is ", word_bytes, ", and must be 1, 2 or 4");
+    const auto* const bytes = static_cast<const std::byte*>(words);
+    if (count > 0) required(bytes, "words");
+    required(fingerprint, "fingerprint") =
+        static_cast<std::int64_t>(kernels::fingerprint({bytes, count * word_bytes}, word_bytes));
+  });
 }
 
 goss_status goss_refuse(const char* words) {

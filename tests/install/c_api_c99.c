@@ -322,6 +322,12 @@ static void state_of_tensors(goss_comm* comm) {
   REFUSED(goss_moments_due(NULL, 1, NULL));
   REFUSED(goss_moments_sum(NULL, 1, NULL));
   REFUSED(goss_moments_fit(NULL, NULL, NULL, 1));
+  int64_t fingerprint = 1;
+  REFUSED(goss_fingerprint(residual, 1, 8, &fingerprint));
+  REFUSED(goss_fingerprint(NULL, 1, 4, &fingerprint));
+  REFUSED(goss_fingerprint(residual, 1, 4, NULL));
+  OK(goss_fingerprint(NULL, 0, 4, &fingerprint));
+  TRUE(fingerprint == 0);
   TRUE(goss_moments_count(5, 7) - goss_moments_count(0, 0) == 12);
   OK(goss_tensor_residual(tensor, residual));
   for (int i = 0; i < COUNT; ++i) TRUE(residual[i] == 0);

@@ -207,7 +207,7 @@ endif()
 # The Python module, under the system's Python, for which install_deps.sh installs what the tests use.
 if(NOT GOSSAMER_SANITIZE)
   foreach(name gossamer arrays deadlocks torch members founding flushes moments waits training weights scripts outer_scripts outer_memory
-      gossip imports pool own_codecs comparison states ddp)
+      gossip changes imports pool own_codecs comparison states ddp)
     add_test(NAME python.${name} COMMAND /usr/bin/python3 -B -m unittest tests.test_${name}
       WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/bindings/python)
     set_tests_properties(python.${name} PROPERTIES LABELS python TIMEOUT 300
@@ -223,7 +223,7 @@ if(NOT GOSSAMER_SANITIZE)
   set_tests_properties(python.pytorch_own PROPERTIES ENVIRONMENT GOSSAMER_LIBRARY=$<TARGET_FILE:gossamer>)
   set_tests_properties(python.gossamer python.arrays python.torch python.members python.training python.weights
     python.scripts python.outer_scripts python.outer_memory python.gossip python.pytorch_own python.waits python.founding python.flushes python.moments
-    python.comparison python.own_codecs python.pool python.states python.ddp
+    python.comparison python.own_codecs python.pool python.states python.ddp python.changes
     PROPERTIES LABELS "python;slow" TIMEOUT 900 PROCESSORS 2)
   add_test(NAME released.checkpoints COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/checkpoints.sh)
   add_test(NAME python.state_files COMMAND ${PROJECT_SOURCE_DIR}/bindings/python/tests/state_files.sh)

@@ -7,7 +7,7 @@
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 versions=(2.0.1 newest)
-tests=(tests.test_{torch,ddp,members,founding,flushes,training,weights,scripts,outer_scripts,outer_memory,gossip})
+tests=(tests.test_{torch,ddp,members,founding,flushes,training,weights,scripts,outer_scripts,outer_memory,gossip,changes})
 case ${1:-} in
   quick)
     versions=(newest)

@@ -120,7 +120,9 @@ class WorkOfAStep(Case):
                 searching = mock.patch.object(limits, "_limits_of", wraps=limits._limits_of)
                 with hashing as hashes, searching as searches:
                     train(model, optimizer, gossip, rank, range(20, 52))
-            return hashes.call_count, searches.call_count / len(list(model.parameters()))
+            return hashes.call_count, sum(len(each.args[0]) for each in searches.call_args_list) / len(
+                list(model.parameters())
+            )
 
         self.assertEqual(self.results(Job(2, work)), [(0, 2)] * 2)
 

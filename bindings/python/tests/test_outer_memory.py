@@ -103,5 +103,6 @@ class Limits(Case):
             values = torch.linspace(0, 1, 10_007)
             values[places] = 2
             limit = 2 if len(places) == 3 else math.inf
-            self.assertEqual(limits._limits_of(values), [-math.inf, limit])
-            self.assertEqual(limits._limits_of(-values), [-limit, math.inf])
+            self.assertEqual(
+                limits._limits_of(torch.stack([values, -values])), [[-math.inf, limit], [-limit, math.inf]]
+            )

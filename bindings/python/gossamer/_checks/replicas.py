@@ -6,7 +6,9 @@ Functions for tensors of PyTorch import it themselves, since programs for Keras 
 from __future__ import annotations
 
 import collections
+import ctypes
 import functools
+import itertools
 import json
 import math
 import zlib
@@ -14,7 +16,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Callable, Optional
 
 from .._core.communicator import Comm
-from .._core.errors import Error, Status
+from .._core.errors import Error, Status, check
+from .._core.library import library
 from .._core.process_groups import Blobs
 
 if TYPE_CHECKING:
@@ -24,7 +27,8 @@ if TYPE_CHECKING:
 EVERY_STEPS = 100
 #: By how much weights may differ between ranks, relative to their norm: more than processors round differently.
 _TOLERANCE = 1e-3
-_ODD = 0x5851F42D4C957F2D  # Products with it wrap around, and lose no bit.
+_ODD = 0x5851F42D4C957F2D  # as in goss_fingerprint
+_ALIGNMENT = 16  # bytes of the longest type
 _BROADCAST_BYTES = 1 << 26  # small tensors travel together, since each broadcast takes round trips
 
 
@@ -157,10 +161,20 @@ def _differ(one: float, other: float, allowed: float) -> bool:
 
 def real(tensor: torch.Tensor) -> torch.Tensor:
     """The same memory, with complex numbers as pairs. Of a sharded tensor it is this rank's shard."""
+    values = local(tensor)
+    if not values.is_complex():
+        return values
     import torch
 
-    values = local(tensor)
-    return torch.view_as_real(values) if values.is_complex() else values
+    return torch.view_as_real(values)
+
+
+def reals(tensors: Iterable[torch.Tensor]) -> list[torch.Tensor]:
+    """`real` of each, for work under `torch.no_grad`. That needs no new object for a plain tensor."""
+    import torch
+
+    plain = torch.Tensor, torch.nn.Parameter
+    return [each if type(each) in plain and not each.is_complex() else real(each) for each in tensors]
 
 
 def is_sharded(tensor: torch.Tensor) -> bool:
@@ -174,7 +188,7 @@ def local(tensor: Any) -> torch.Tensor:
 
 def piece_length(tensors: Iterable[torch.Tensor]) -> int:
     """Work on so many elements at a time needs little memory beside these tensors, and few kernels."""
-    return 3 * min(max(sum(local(each).numel() for each in tensors) // 512, 1 << 10), 1 << 18)
+    return 3 * min(max(sum(map(_count, tensors)) // 512, 1 << 10), 1 << 18)
 
 
 def pieces(tensor: torch.Tensor, length: int) -> Sequence[torch.Tensor]:
@@ -191,15 +205,27 @@ def fingerprints(tensors: Iterable[torch.Tensor]) -> list[int]:
 
 
 def fingerprint(tensor: torch.Tensor, length: int = 1 << 20) -> int:
-    """The hash does not depend on `length`, the number of elements in a piece."""
+    """What goss_fingerprint makes of the values. length: the number of elements that a device hashes at a time."""
     import torch
 
-    # Words of 64 bits would lose their signs in the products.
-    word = {1: torch.uint8, 2: torch.int16}.get(real(local(tensor).resolve_conj()).element_size(), torch.int32)
+    values = real(local(tensor).resolve_conj())
+    word_bytes = min(values.element_size(), 4)  # Words of 64 bits would lose their signs in the products.
+    if type(values) is not torch.Tensor or values.device.type != "cpu":
+        return _fingerprint_by_torch(values, word_bytes, length)
+    values, found = values.resolve_neg().contiguous(), ctypes.c_int64()
+    words = values.numel() * values.element_size() // word_bytes
+    check(library.goss_fingerprint(values.data_ptr(), words, word_bytes, ctypes.byref(found)))
+    return found.value
+
+
+def _fingerprint_by_torch(values: torch.Tensor, word_bytes: int, length: int) -> int:
+    import torch
+
+    word = {1: torch.uint8, 2: torch.int16, 4: torch.int32}[word_bytes]
     total: Any = 0
     done = 0
-    for piece in pieces(tensor, length):
-        bits = piece.contiguous().view(word)
+    for piece in pieces(values, length):
+        bits = piece.contiguous().as_strided(piece.shape, [1]).view(word)  # A single element may have any stride.
         factors = torch.arange(done + 1, done + 1 + len(bits), device=bits.device).mul_(_ODD)
         total = total + factors.bitwise_xor_(factors >> 29).bitwise_or_(1).mul_(bits).sum()
         done += len(bits)
@@ -260,15 +286,17 @@ def share_tensors(comm: Comm, tensors: Mapping[str, torch.Tensor], root: int, ta
     if not wanted:
         return False
     sizes = gather_json(comm, {name: _size(tensors[name]) for name in wanted} if comm.rank == root else None)[root]
-    for names in _in_portions(sizes):
-        is_root = comm.rank == root
-        packed = bytearray().join(bytes_of(tensors[name]) if is_root else bytes(sizes[name]) for name in names)
-        comm.broadcast(packed, root)
-        offset = 0
+    portions = list(_in_portions(sizes))
+    room = memoryview(bytearray(max(sum(map(sizes.get, names)) for names in portions)))
+    for names in portions:
+        ends = list(itertools.accumulate(map(sizes.get, names), initial=0))
+        parts = {name: room[start:end] for name, start, end in zip(names, ends, ends[1:])}
+        for name in names if comm.rank == root else ():
+            _like(tensors[name], parts[name]).copy_(local(tensors[name]))
+        comm.broadcast(room[: ends[-1]], root)
         for name in names:
             if lacks(comm.rank, name):
-                _fill(tensors[name], packed[offset : offset + sizes[name]])
-            offset += sizes[name]
+                _fill(tensors[name], parts[name])
     return any(lacks(comm.rank, name) for name in wanted)
 
 
@@ -332,8 +360,14 @@ def _sums_of(parameter: torch.Tensor, length: int) -> list[float]:
     return [math.sqrt(squares), *others]
 
 
+def _count(tensor: torch.Tensor) -> int:
+    return (local(tensor) if is_sharded(tensor) else tensor).numel()
+
+
 def _size(tensor: torch.Tensor) -> int:
-    return local(tensor).numel() * tensor.element_size()
+    """The bytes that the tensor takes among others that travel with it."""
+    size = _count(tensor) * tensor.element_size()
+    return size + -size % _ALIGNMENT
 
 
 def _in_portions(sizes: Mapping[str, int]) -> Iterator[list[str]]:
@@ -349,8 +383,15 @@ def _in_portions(sizes: Mapping[str, int]) -> Iterator[list[str]]:
         yield names
 
 
-def _fill(tensor: torch.Tensor, values: bytearray) -> None:
+def _like(tensor: torch.Tensor, memory: memoryview) -> torch.Tensor:
+    """The beginning of the memory, with the type and shape of this rank's part of the tensor."""
+    import torch
+
+    return torch.frombuffer(memory, dtype=tensor.dtype, count=_count(tensor)).view(local(tensor).shape)
+
+
+def _fill(tensor: torch.Tensor, values: memoryview) -> None:
     import torch
 
     with torch.inference_mode(tensor.is_inference()):  # a cache may have been made in a validation
-        local(tensor).copy_(torch.frombuffer(values, dtype=tensor.dtype).view(local(tensor).shape))
+        local(tensor).copy_(_like(tensor, values))

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import torch
 
-from .._checks.replicas import real
+from .._checks.replicas import real, reals
+from .._core.arrays import View
 from .._training.shared_moments import SecondMoments
+from .layers import Tensors
 from .optimisers import Optimisers
-from .selection import Selection, Tensors
+from .selection import Selection
 from .vectors import Masters, sides_of
 
 _MOMENTS, _LARGEST_MOMENTS = "exp_avg_sq", "max_exp_avg_sq"  # AMSGrad divides by the latter.
@@ -23,12 +26,14 @@ def _is_adam(group: State) -> bool:
     return "betas" in group and "eps" in group
 
 
-def _are_like(moments: object, parameter: torch.Tensor) -> bool:
-    """Moments of a projection, or of 8 bits, stay each rank's own."""
-    if not isinstance(moments, torch.Tensor):
-        return False
-    values = real(moments)
-    return type(values) is torch.Tensor and values.is_floating_point() and values.shape == real(parameter).shape
+def _are_like(moments: torch.Tensor, parameter: torch.Tensor) -> bool:
+    """Of real tensors. Moments of a projection, or of 8 bits, stay each rank's own."""
+    return type(moments) is torch.Tensor and moments.is_floating_point() and moments.shape == parameter.shape
+
+
+@functools.cache
+def _name_of(dtype: torch.dtype) -> str:
+    return str(dtype).removeprefix("torch.")
 
 
 class AdamMoments(SecondMoments):
@@ -52,25 +57,32 @@ class AdamMoments(SecondMoments):
     def sides(self) -> list[tuple[int, int]]:
         return [sides_of(each, splits_stacks=False)[0] for each in self._selection.parameters.values()]
 
-    def each(self, *, writes: bool) -> Iterator[tuple[int, torch.Tensor, float]]:
+    def each(self, *, writes: bool) -> Iterator[tuple[int, View, float]]:
         parameters = self._selection.parameters
-        for number, (name, (state, group)) in enumerate(zip(parameters, self._states(parameters.values()))):
-            if not _are_like(state.get(_MOMENTS), parameters[name]):
+        states = self._states(parameters.values())
+        kept = [number for number, (state, _) in enumerate(states) if isinstance(state.get(_MOMENTS), torch.Tensor)]
+        names, weights = list(parameters), reals(parameters.values())
+        for number, moments in zip(kept, reals(states[number][0][_MOMENTS] for number in kept)):
+            state, group = states[number]
+            moments = moments.detach() if moments.requires_grad else moments
+            if not _are_like(moments, weights[number]):
                 continue
-            moments = real(state[_MOMENTS])
             before = moments.clone() if writes and _LARGEST_MOMENTS in state else None
-            values = moments.to("cpu", torch.promote_types(moments.dtype, torch.float32)).contiguous()
+            values = moments
+            if not (moments.is_cpu and moments.element_size() >= 4 and moments.is_contiguous()):
+                values = moments.to("cpu", torch.promote_types(moments.dtype, torch.float32)).contiguous()
             steps = float(state.get("step", group.get("step", torch.inf)))
-            yield number, values, 1 - float(group["betas"][1]) ** steps
+            place = View(values.data_ptr(), _name_of(values.dtype), values.shape, values)
+            yield number, place, 1 - float(group["betas"][1]) ** steps
             if not writes:
                 continue
-            if values.data_ptr() != moments.data_ptr():
+            if values is not moments:
                 moments.copy_(values)
+            written = self.written[names[number]] = {_MOMENTS: _name_of(moments.dtype)}
             if before is not None:
                 largest = real(state[_LARGEST_MOMENTS])
                 largest.copy_(torch.where(moments < before, largest / before * moments, largest.maximum(moments)))
-            keys = [key for key in (_MOMENTS, _LARGEST_MOMENTS) if key in state]
-            self.written[name] = {key: str(real(state[key]).dtype).removeprefix("torch.") for key in keys}
+                written[_LARGEST_MOMENTS] = _name_of(largest.dtype)
 
     def counterparts(self, written: Written) -> Iterator[torch.Tensor]:
         """This rank's tensors for those that another replica has written. An optimiser may spread its state over the
@@ -84,10 +96,10 @@ class AdamMoments(SecondMoments):
     def _states(self, parameters: Iterable[torch.Tensor]) -> list[tuple[State, State]]:
         """Each parameter's state and group. They may be empty."""
         owners = {
-            id(each): (optimiser.state[each], group)
+            id(each): (state, group)
             for optimiser in self._optimisers
             for group in filter(_is_adam, optimiser.param_groups)
             for each in group["params"]
-            if each in optimiser.state
+            if (state := optimiser.state.get(each)) is not None
         }
         return [owners.get(id(each)) or owners.get(id(self._masters.get(id(each))), ({}, {})) for each in parameters]

@@ -42,12 +42,14 @@ class Gradients:
         """Ends the step, and returns the notes and the sum of the weights. As under DistributedDataParallel, a
         parameter for which no rank has a gradient gets none, so that the optimiser leaves it alone; otherwise a rank
         without a gradient counts as zero."""
-        if any(each.grad is not None and each.grad.is_sparse for each in self._parameters):
+        own = [each.grad for each in self._parameters]
+        if any(each is not None and each.is_sparse for each in own):
             refuse("sparse gradients cannot be averaged: use Embedding(sparse=False), or take outer steps by every=")
-        are_used = [each.grad is not None and not note.idle and weight != 0 for each in self._parameters]
+        contributes = not note.idle and weight != 0
+        are_used = [contributes and each is not None for each in own]
         gradients = {
-            id(each): each.grad if is_used and each.grad is not None else torch.zeros_like(each)
-            for each, is_used in zip(self._parameters, are_used)
+            id(parameter): gradient if contributes and gradient is not None else torch.zeros_like(parameter)
+            for parameter, gradient in zip(self._parameters, own)
         }
         copies = [real(gradients[id(each)]).contiguous() for _, each in self._large]
         for vector in self._vectors:
@@ -64,11 +66,11 @@ class Gradients:
             real(gradients[id(parameter)]).copy_(copy)
         for vector in self._vectors:
             vector.write([gradients[id(each)] for each in vector.parameters])
-        working = tally.notes.ranks - tally.notes.idle
-        for parameter, users in zip(self._parameters, tally.counts):
-            parameter.grad = gradients[id(parameter)] if users else None
-            if users and tally.notes.idle and weight is None:
-                real(gradients[id(parameter)]).mul_(tally.notes.ranks / working)
+        ranks, idle = tally.notes.ranks, tally.notes.idle
+        for parameter, gradient, users in zip(self._parameters, gradients.values(), tally.counts):
+            parameter.grad = gradient if users else None
+            if users and idle and weight is None:
+                real(gradient).mul_(ranks / (ranks - idle))
         return tally, total_weight
 
     def _start(self, copies: list[torch.Tensor], weight: Optional[float]) -> Optional[Request]:

@@ -19,6 +19,7 @@ from .._training.rules import Rule, expect_keys_of_gradients
 from .._training.watches import SolitudeWatch
 from .gradient_member import GradientMember
 from .islands import unwrapped
+from .layers import Layers
 from .master_weights import MasterWeights
 from .member import Member
 from .module_weights import ModuleWeights
@@ -83,8 +84,8 @@ class Group(Stateful):
         if any(map(is_sharded, module.parameters())):
             Rule.GROUP_IN_FSDP.refuse()
         expect_known(module, local)
-        weights = ModuleWeights(module, optimisers, local, is_fixed=True)
-        masters = MasterWeights(module, weights.optimisers)
+        weights = ModuleWeights(Layers(module), optimisers, local, is_fixed=True)
+        masters = MasterWeights(weights.layers, weights.optimisers)
         if masters.foreign_parameters():
             refuse("the optimiser trains parameters that the module has not, and that ranks would not average")
         config = with_defaults(config, purpose="outer") if is_outer else with_defaults(config, nonfinite="spread")

@@ -9,12 +9,16 @@ from typing import NamedTuple, Optional
 
 import torch
 
-from .._checks.replicas import fingerprint, has_values, real
+from .._checks.replicas import fingerprint, has_values, piece_length, real
 from .._core.errors import refuse
+from .layers import Layers
 from .optimisers import Optimisers, parameters_of, steps_in_place
 
 _SAMPLED = 1024  # elements of one parameter
 _MOST_UNDONE = 3  # exchanges in a row
+_FIRST_COMPARED = 4096  # elements, in which nearly all tensors show that they are no masters
+
+Pairs = list[tuple[torch.Tensor, torch.Tensor]]  # of a parameter and its master
 
 
 def _is_narrow(tensor: torch.Tensor) -> bool:
@@ -34,6 +38,33 @@ def _are_alike(one: torch.Tensor, other: torch.Tensor) -> bool:
     return (one.shape, one.device) == (other.shape, other.device)
 
 
+def _is_rounded(wide: torch.Tensor, narrow: torch.Tensor, length: int) -> bool:
+    """Whether `narrow` has the bits of `wide` in its own type. Compares `length` elements at a time."""
+    wide, narrow = real(wide).reshape(-1), real(narrow).reshape(-1)
+    if wide.shape != narrow.shape:
+        return False
+    if len(wide) <= _FIRST_COMPARED:
+        return _have_same_bits(wide.to(narrow), narrow)
+    ends = [0, *range(_FIRST_COMPARED, len(wide), length - length % 4), len(wide)]
+    return all(_have_same_bits(wide[start:end].to(narrow), narrow[start:end]) for start, end in zip(ends, ends[1:]))
+
+
+def _have_same_bits(one: torch.Tensor, other: torch.Tensor) -> bool:
+    """Of flat tensors of 16 bits. `torch.equal` takes as long for a wide element as for a narrow one."""
+    in_fours = (len(one) | one.storage_offset() | other.storage_offset()) % 4 == 0
+    word = torch.int64 if in_fours and one.stride() == other.stride() == (1,) else torch.int16
+    return torch.equal(one.view(word), other.view(word))
+
+
+def update_masters(pairs: Pairs) -> None:
+    """Gives the masters what has been written to their parameters. Unchanged weights keep their precision."""
+    length = piece_length(parameter for parameter, _ in pairs)
+    for parameter, master in pairs:
+        if not _is_rounded(master, parameter, length):
+            new, old = real(parameter), real(master)
+            old.copy_(torch.where(old.to(new) == new, old, new.to(old)))
+
+
 class _Written(NamedTuple):
     parameter: torch.Tensor
     before: torch.Tensor  # samples
@@ -45,13 +76,13 @@ class MasterWeights:
     step. A master is known by its values: rounded, they are the parameter's. Other ways in which a program undoes the
     exchanges show in a sample of the weights, one step later."""
 
-    def __init__(self, module: torch.nn.Module, optimisers: Optimisers) -> None:
-        self._module = module
+    def __init__(self, layers: Layers, optimisers: Optimisers) -> None:
+        self._layers = layers
         self._optimisers = optimisers
         self._written: Optional[_Written] = None
         self._undone = 0  # exchanges in a row
         self._has_searched = False
-        own = set(map(id, module.parameters()))
+        own = set(map(id, self._parameters()))
         for optimiser in optimisers:
             theirs = parameters_of(optimiser)
             has_masters = self._halves() and own.isdisjoint(map(id, theirs)) and any(map(_is_wide, theirs))
@@ -62,22 +93,20 @@ class MasterWeights:
 
     def foreign_parameters(self) -> list[torch.Tensor]:
         """What the optimisers train besides the module's parameters and their masters."""
-        known = set(map(id, [*self._module.parameters(), *(master for _, master in self._masters())]))
+        known = set(map(id, [*self._parameters(), *(master for _, master in self._masters())]))
         return [each for each in self._optimisers.parameters() if each.requires_grad and id(each) not in known]
 
     @contextlib.contextmanager
-    def writing(self) -> Iterator[list[tuple[torch.Tensor, torch.Tensor]]]:
-        """Around all that may write into the module. Yields pairs of a parameter and its master."""
+    def writing(self) -> Iterator[Pairs]:
+        """Around all that may write into the module. The pairs that the yielded list has at the end get an update."""
         masters = self._masters()
-        trained = [each for each in self._module.parameters() if each.requires_grad]
+        trained = [each for each in self._parameters() if each.requires_grad]
         sampled = max(trained, key=torch.numel, default=None)
         before = None if sampled is None else _sample_of(sampled)
         try:
             yield masters
         finally:
-            for parameter, master in masters:
-                new, old = real(parameter), real(master)
-                old.copy_(torch.where(old.to(new) == new, old, new.to(old)))  # Unchanged weights keep their precision.
+            update_masters(masters)
         if sampled is not None and before is not None and not torch.equal(after := _sample_of(sampled), before):
             self._written = _Written(sampled, before, after)
 
@@ -113,30 +142,36 @@ class MasterWeights:
         owners = [each for each in self._optimisers if any(parameter is other for other in parameters_of(each))]
         return any(map(steps_in_place, owners))
 
+    def _parameters(self) -> list[torch.Tensor]:
+        return list(self._layers.parameters().values())
+
     def _halves(self) -> list[torch.Tensor]:
-        return [each for each in self._module.parameters() if _is_narrow(each) and has_values(each)]
+        return [each for each in self._parameters() if _is_narrow(each) and has_values(each)]
 
     def _has_owners(self) -> bool:
-        return not set(map(id, self._optimisers.parameters())).isdisjoint(map(id, self._module.parameters()))
+        return not set(map(id, self._optimisers.parameters())).isdisjoint(map(id, self._parameters()))
 
-    def _masters(self) -> list[tuple[torch.Tensor, torch.Tensor]]:
+    def _masters(self) -> Pairs:
         return [pair for optimiser in self._optimisers for pair in self._masters_in(optimiser)]
 
-    def _masters_in(self, optimiser: torch.optim.Optimizer) -> list[tuple[torch.Tensor, torch.Tensor]]:
-        """Pairs of a parameter and its master. A master is among the optimiser's parameters, or in its state."""
+    def _masters_in(self, optimiser: torch.optim.Optimizer) -> Pairs:
+        """A master is among the optimiser's parameters, or in its state."""
         halves = self._halves()
         if not halves:
             return []
+        length = piece_length(halves)
         kept = [
-            (name, half, each, mark)
+            (name, half, each)
             for half in halves
             for name, each in optimiser.state.get(half, {}).items()
-            if _is_wide(each) and each.shape == half.shape
-            if (mark := fingerprint(half)) == fingerprint(real(each).to(half.dtype))
+            if _is_wide(each) and each.shape == half.shape and _is_rounded(each, half, length)
         ]
-        names = {name for name, *_, mark in kept if mark != 0 or "master" in str(name)}  # A moment may be 0, too.
-        pairs = [(half, each) for name, half, each, _ in kept if name in names]
-        own = set(map(id, self._module.parameters()))
+        names = set()
+        for name, half, _ in kept:
+            if name not in names and ("master" in str(name) or fingerprint(half) != 0):  # A moment may be 0, too.
+                names.add(name)
+        pairs = [(half, each) for name, half, each in kept if name in names]
+        own = set(map(id, self._parameters()))
         foreign = [each for each in parameters_of(optimiser) if id(each) not in own and _is_wide(each)]
         unpaired: dict[object, list[torch.Tensor]] = {}
         for half in halves if foreign else ():

@@ -278,8 +278,9 @@ class Member(abc.ABC):
 
     def _begin_step(self) -> Step:
         """Of the library: all up to the next exchange. A process that is no member gets the members' state here."""
-        self._expect_same_parameters()
-        self._state.offer()
+        with self._weights.layers.unchanged():
+            self._expect_same_parameters()
+            self._state.offer()
         self._kept_progress.offer(self._progress)
         step = self._step = self.comm.step_begin()
         self._phase = Phase.IN_LOCAL_STEP if self._resumes_in_local_step() else Phase.IN_STEP

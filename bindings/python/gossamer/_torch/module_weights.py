@@ -18,7 +18,6 @@ from .._checks.replicas import (
     form_of,
     gather_json,
     has_values,
-    is_finite,
     piece_length,
     real,
     share_tensors,
@@ -28,11 +27,14 @@ from .._training.rules import Rule
 from .._training.weights import Weights
 from .adam_moments import AdamMoments
 from .batch_norms import BatchNorms
+from .layers import Layers, Tensors
 from .limits import Limits
 from .load_hook import LoadHook
+from .master_weights import Pairs, update_masters
 from .optimisers import Optimisers, living, parameters_of, steps_in_place
-from .selection import Selection, Tensors
+from .selection import Selection
 from .spare_buffers import SpareBuffers
+from .stacks import are_finite
 from .states import tensor_room
 from .survivors import Survivors
 from .vectors import Packing, Plan, Vector, plans_for
@@ -45,7 +47,7 @@ class ModuleWeights(Weights):
 
     def __init__(
         self,
-        module: torch.nn.Module,
+        layers: Layers,
         optimisers: Optimisers,
         local: Sequence[str] = (),
         shard: str = "",
@@ -54,9 +56,10 @@ class ModuleWeights(Weights):
         outside: Sequence[torch.Tensor] = (),
         in_island: bool = False,
     ) -> None:
-        self.module = module
+        self.layers = layers
+        self.module = module = layers.module
         self.optimisers = optimisers
-        self.selection = Selection(module, local, outside)
+        self.selection = Selection(layers, local, outside)
         self.batch_norms = BatchNorms(module, self.selection, in_island)
         self.shard = shard
         self.shared_checksum: Optional[int] = None  #: right after the ranks last got all weights of one rank
@@ -66,11 +69,12 @@ class ModuleWeights(Weights):
         self.packing = Packing()  #: of the registered vectors
         self._is_fixed = is_fixed
         self._masters: dict[int, torch.Tensor] = {}  # by the parameter's id, during an exchange
+        self._pairs: Pairs = []  # all of these, even if a parameter has several masters
         self._moments = AdamMoments(optimisers, self.selection, self._masters)
-        self._spare_buffers = SpareBuffers(module)
+        self._spare_buffers = SpareBuffers(layers)
         self._limits = Limits()
         self._gossips = False
-        self._piece = piece_length(module.parameters())
+        self._piece = piece_length(layers.parameters().values())
         self._copies: dict[int, torch.Tensor] = {}  # parts of the vectors, by the parameter's id
         self._frozen_steps: dict[str, int] = {}  # for how long each exchanged parameter has been frozen and unchanged
         self._long_frozen: set[str] = set()
@@ -112,13 +116,17 @@ class ModuleWeights(Weights):
         return tensor_room(size)
 
     @contextlib.contextmanager
-    def beside(self, masters: Iterable[tuple[torch.Tensor, torch.Tensor]]) -> Iterator[None]:
-        """Around an exchange. masters: pairs of a parameter and its master weights."""
+    def beside(self, masters: Pairs) -> Iterator[None]:
+        """Around an exchange. Takes those pairs out of `masters` that need no update afterwards."""
         self._masters.update((id(parameter), master) for parameter, master in masters)
+        self._pairs, shares = masters, self.shares
         try:
             yield
+            if self.packing.is_wide and self.shares == shares:  # Only vectors have written, and to both of each pair.
+                masters[:] = [pair for pair in masters if self._masters[id(pair[0])] is not pair[1]]
         finally:
             self._masters.clear()
+            self._pairs = []
 
     def _may_have_masters(self) -> bool:
         """An optimiser may make its masters in its first step, which a rank may skip. So only its class can tell all
@@ -187,7 +195,7 @@ class ModuleWeights(Weights):
         return any(before != after for before, after in loads.values())
 
     def are_finite(self) -> bool:
-        return all(map(is_finite, self.selection.wanted().values()))
+        return are_finite(self.selection.wanted())
 
     def checksum(self) -> int:
         return checksum_of(self.parameters.values())
@@ -207,18 +215,21 @@ class ModuleWeights(Weights):
         return [name for name in self.selection.trained() if name not in self.parameters]
 
     def buffers(self) -> Tensors:
-        return self.selection.shared(each for each in self.module.named_buffers() if has_values(each[1]))
+        return self.selection.shared(each for each in self.layers.buffers().items() if has_values(each[1]))
 
     def share(self, comm: Comm, root: int, *, trained: bool, takes: bool = True) -> None:
         selection = self.selection
         wanted = {name: each for name, each in selection.wanted().items() if trained or selection.is_new(each)}
-        share_tensors(comm, {**selection.frozen(), **self.buffers(), **wanted}, root, takes)
+        self.shares += 1
+        try:
+            share_tensors(comm, {**selection.frozen(), **self.buffers(), **wanted}, root, takes)
+        finally:
+            update_masters(self._pairs)  # A WideVector reads them next.
         if trained and not self._is_fixed:
             self.shared_checksum = self.checksum()
         if trained and takes:
             self.batch_norms.settle()
         self._limits.forget()
-        self.shares += 1
 
     def finish_flush(self, comm: Comm) -> None:
         self.refresh_batch_norms(comm)  # This comes first, since only its calls outlive a rank.

@@ -24,6 +24,7 @@ from .._training.rules import Rule, has_period
 from .._training.watches import SolitudeWatch
 from .first_step import FirstStep
 from .islands import Island
+from .layers import Layers
 from .master_weights import MasterWeights
 from .module_weights import ModuleWeights
 from .moments import save_moments_of_one_rank
@@ -114,12 +115,13 @@ class Outer(Stateful):
         if island.is_parallel and keep:
             Rule.ISLAND_WITH_KEEP.refuse()
         optimisers = Optimisers(None if hides_its_groups(optimizer) else optimizer)
-        self._masters = MasterWeights(island.module, optimisers)
+        layers = Layers(island.module)
+        self._masters = MasterWeights(layers, optimisers)
         outside = self._masters.foreign_parameters()
         if island.is_parallel and outside:
             refuse("the optimiser trains parameters that the island would not average: make them part of the module")
         self._weights = ModuleWeights(
-            island.module, optimisers, local, island.shard, outside=outside, in_island=island.is_parallel
+            layers, optimisers, local, island.shard, outside=outside, in_island=island.is_parallel
         )
         quiet = "" if island.exchanges else f" {final_word('log', 'error')}"  # A replica would call all keys idle.
         with self._on_device():
@@ -160,7 +162,9 @@ class Outer(Stateful):
         self._masters.check()
         self._has_stepped = True
         self._weights.batch_norms.end_step()
-        with self._exchanging() if self._steps.is_due() else contextlib.nullcontext():
+        if not self._steps.is_due():
+            return self._steps.step()
+        with self._weights.layers.unchanged(), self._exchanging():
             self._steps.step()
 
     def flush(self) -> None:
@@ -247,6 +251,8 @@ class Outer(Stateful):
         """Gives the other replicas the count of the steps, and these parameters. None stands for the whole module."""
         steps, moments = self._steps, self._weights.second_moments()
         written, moments.written = moments.written, {}
+        if not self._island.is_parallel:
+            return
         with self._on_device():
             names, written, *counts = self._island.hand_round((names, written, steps.steps, steps.steps_since_anew))
         self._island.hand_weights_round(names)
@@ -261,4 +267,4 @@ class Outer(Stateful):
 
     def _on_device(self) -> contextlib.AbstractContextManager[Any]:
         """A process group of NCCL sends our bytes by the current device."""
-        return on_device(device_of(self._island.module.parameters()))
+        return on_device(device_of(self._weights.layers.parameters().values()))

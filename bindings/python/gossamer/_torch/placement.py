@@ -14,7 +14,7 @@ from .._core.devices import is_nvidia, on_device
 
 def device_of(tensors: Iterable[torch.Tensor]) -> torch.device:
     """The first accelerator that has any of the tensors, and otherwise the processor."""
-    return next((each.device for each in tensors if each.device.type not in ("cpu", "meta")), torch.device("cpu"))
+    return next((each.device for each in tensors if not (each.is_cpu or each.is_meta)), torch.device("cpu"))
 
 
 def make_room(device: torch.device) -> None:

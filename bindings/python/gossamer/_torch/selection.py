@@ -11,8 +11,7 @@ from torch.utils.hooks import unserializable_hook
 
 from .._checks.replicas import form_of, has_values
 from .._core.errors import refuse
-
-Tensors = dict[str, torch.Tensor]
+from .layers import Layers, Tensors
 
 
 def expect_known(module: torch.nn.Module, local: Sequence[str]) -> None:
@@ -28,10 +27,17 @@ def _is_within(name: str, part: str) -> bool:
     return name == part or name.startswith(f"{part}.")
 
 
+def _ignored_by(module: torch.nn.Module) -> set[str]:
+    return {name.lstrip(".") for name in getattr(module, "_ddp_params_and_buffers_to_ignore", ())}
+
+
 def shared_among(module: torch.nn.Module, local: Sequence[str], named: Iterable[tuple[str, torch.Tensor]]) -> Tensors:
     """Leaves out what stays each rank's own. local: the names of parameters, buffers and layers."""
-    ignored = {name.lstrip(".") for name in getattr(module, "_ddp_params_and_buffers_to_ignore", ())}
-    return {name: each for name, each in named if not (name in ignored or any(_is_within(name, own) for own in local))}
+    ignored = _ignored_by(module)
+    if not (ignored or local):
+        return dict(named)
+    parts = tuple(f"{own}." for own in local)
+    return {name: each for name, each in named if not (name in ignored or f"{name}.".startswith(parts))}
 
 
 class Selection:
@@ -39,8 +45,8 @@ class Selection:
     every step. So a parameter stays in the selection until it has rested, and a frozen parameter enters the selection
     when it gets a gradient. outside: parameters that count as the module's."""
 
-    def __init__(self, module: torch.nn.Module, local: Sequence[str], outside: Sequence[torch.Tensor]) -> None:
-        self._module = module
+    def __init__(self, layers: Layers, local: Sequence[str], outside: Sequence[torch.Tensor]) -> None:
+        self._layers = layers
         self._outside = {f"parameter {number} outside the module": each for number, each in enumerate(outside)}
         self._unsaved: set[str] = set()  # A loaded state has no place for these, so only a flush merges them.
         self._local = local
@@ -59,32 +65,39 @@ class Selection:
         self._all = {id(each): (each, each.shape) for each in self.present().values()}  # the frozen ones, too
 
     def present(self) -> Tensors:
-        return {**dict(self._module.named_parameters()), **self._outside}
+        return {**self._layers.parameters(), **self._outside}
 
     def shared(self, named: Iterable[tuple[str, torch.Tensor]]) -> Tensors:
-        return shared_among(self._module, self._local, named)
+        return shared_among(self._layers.module, self._local, named)
 
     def local(self) -> list[torch.Tensor]:
         """The parameters and buffers that stay this rank's own."""
-        named = [*self._module.named_parameters(), *self._module.named_buffers()]
+        if not (self._local or _ignored_by(self._layers.module)):
+            return []
+        named = [*self._layers.parameters().items(), *self._layers.buffers().items()]
         shared = {**self.shared(named), **self.parameters}
         return [each for name, each in named if name not in shared]
 
     def trained(self) -> Tensors:
         """All parameters that require gradients, with the local ones."""
-        return {name: each for name, each in self._module.named_parameters() if each.requires_grad}
+        return {name: each for name, each in self._layers.parameters().items() if each.requires_grad}
 
     def wanted(self) -> Tensors:
         return self._wanted_among(self.present())
 
     def _wanted_among(self, present: Tensors) -> Tensors:
-        saved = ((name, each) for name, each in present.items() if name not in self._unsaved)
-        trained = self.shared((name, each) for name, each in saved if each.requires_grad)
-        return {name: each for name, each in present.items() if name in trained or self._staying.get(name) is each}
+        staying = self._staying
+        further = [
+            (name, each) for name, each in present.items() if staying.get(name) is not each and each.requires_grad
+        ]
+        added = self.shared(further).keys() - self._unsaved
+        return {name: each for name, each in present.items() if staying.get(name) is each or name in added}
 
     def frozen(self) -> Tensors:
         """The parameters that the ranks have alike without exchanges."""
-        present = self.present()
+        return self._frozen_among(self.present())
+
+    def _frozen_among(self, present: Tensors) -> Tensors:
         wanted = self._wanted_among(present)
         return self.shared((name, each) for name, each in present.items() if name not in wanted and has_values(each))
 
@@ -126,9 +139,11 @@ class Selection:
 
     def watch_frozen(self) -> None:
         """A parameter takes a hook only while it requires gradients, but keeps the hook while it is frozen."""
-        for parameter in self.frozen().values():
+        present = self.present().items()
+        unwatched = {name: each for name, each in present if not (each.requires_grad or id(each) in self._watched)}
+        for parameter in self._frozen_among(unwatched).values():
             can_learn = (parameter.is_floating_point() or parameter.is_complex()) and not parameter.is_inference()
-            if can_learn and not parameter.requires_grad and id(parameter) not in self._watched:
+            if can_learn and id(parameter) not in self._watched:
                 hook = unserializable_hook(functools.partial(self._see_gradient, id(parameter)))
                 self._watched[id(parameter)] = parameter, parameter.requires_grad_(True).register_hook(hook)
                 parameter.requires_grad_(False)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import torch
 
 from .._checks.replicas import has_values, is_finite, real
+from .layers import Layers
 
 _EXCHANGES_BETWEEN_COPIES = 16
 
@@ -13,8 +14,8 @@ class SpareBuffers:
     """A batch with NaN spoils the statistics of a batch norm for good. Under gossip no healthy rank can hand its
     buffers round before the next flush, so a rank returns to a copy of its own."""
 
-    def __init__(self, module: torch.nn.Module) -> None:
-        self._module = module
+    def __init__(self, layers: Layers) -> None:
+        self._layers = layers
         self._copies: dict[str, torch.Tensor] = {}  # in host memory
         self._exchanges = 0
 
@@ -33,5 +34,5 @@ class SpareBuffers:
                     buffer.copy_(copy)
 
     def _floats(self) -> dict[str, torch.Tensor]:
-        reals = ((name, real(each)) for name, each in self._module.named_buffers() if has_values(each))
+        reals = ((name, real(each)) for name, each in self._layers.buffers().items() if has_values(each))
         return {name: each for name, each in reals if each.is_floating_point() and each.element_size() > 1}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import operator
 import struct
 from collections.abc import Mapping, Sequence
 from typing import Any, Optional
@@ -16,7 +17,7 @@ from .._training.neighbours import is_survived
 from .first_moments import first_moments, placed
 from .module_weights import ModuleWeights
 from .optimisers import parameters_of
-from .trees import Parts, put_together, take_apart
+from .trees import PLAIN, Parts, put_together, take_apart
 
 _MOMENTS = "optimizer.state"
 _GROUPS = "optimizer.param_groups"
@@ -27,6 +28,42 @@ _SMALL_BLOCK = 16 << 10  # bytes; a newcomer that has followed outer steps gets 
 def _form(tensor: torch.Tensor) -> list[Any]:
     strides = [stride if length > 1 else 1 for length, stride in zip(tensor.shape, tensor.stride())]
     return [str(tensor.dtype).removeprefix("torch."), list(tensor.shape), strides, tensor.device.type == "cpu"]
+
+
+def _of_module(tensors: Mapping[str, torch.Tensor]) -> dict[str, torch.Tensor]:
+    return {f"module.{name}": each for name, each in tensors.items() if has_plain_memory(each)}
+
+
+def _contents(moments: Mapping[int, Mapping[Any, Any]]) -> list[Any]:
+    contents: list[Any] = []
+    for entry in moments.items():
+        contents += entry
+        for inner in entry[1].items():
+            contents += inner
+    return contents
+
+
+class _Offered:
+    """The optimisers' moments as they were last offered. Most optimisers only write into the same tensors in each step,
+    which leaves the offer true. missing: the forms of the tensors that are not in the kept memory."""
+
+    def __init__(self, moments: Mapping[int, Any], parts: Parts, missing: dict[str, Any]) -> None:
+        self.entry = json.dumps(parts.skeleton[1][0])  #: in the skeleton of the whole state
+        self.missing = missing
+        self._contents: Optional[list[Any]] = None  # None if the moments may change without a sign
+        self._tensors = list(parts.tensors.values())
+        self._addresses = [each.data_ptr() for each in self._tensors]
+        in_place = set(map(id, self._tensors))
+        if all(isinstance(state, dict) for state in moments.values()):
+            values = (each for state in moments.values() for each in state.values())
+            if all(id(each) in in_place or isinstance(each, PLAIN) for each in values):
+                self._contents = _contents(moments)
+
+    def are_as_before(self, moments: Mapping[int, Any]) -> bool:
+        if self._contents is None or len(contents := _contents(moments)) != len(self._contents):
+            return False
+        are_same = all(map(operator.is_, contents, self._contents))
+        return are_same and [each.data_ptr() for each in self._tensors] == self._addresses
 
 
 class TrainingState:
@@ -51,9 +88,12 @@ class TrainingState:
         owned = [(optimiser, each) for optimiser in optimisers for each in parameters_of(optimiser)]
         #: The moments of these parameters belong to the state, by the parameter's number in all optimisers.
         self._owned = {index: pair for index, pair in enumerate(owned) if id(pair[1]) not in local}
-        self._lasting = set(weights.module.state_dict())  # without buffers that are only caches
+        self._lasting = weights.layers.buffers().keys() & weights.module.state_dict()  # Other buffers are only caches.
+        self._parameters = _of_module(weights.parameters)  # Those of a Group stay the same.
         self._frozen_checksum = 0
         self._kept: dict[str, torch.Tensor] = {}
+        self._addresses: dict[str, int] = {}  # that the library has of the kept tensors
+        self._offered: Optional[_Offered] = None
         self._text = bytearray((1 << 16) + 512 * len(owned))
 
     def keep_memory(self) -> None:
@@ -66,14 +106,15 @@ class TrainingState:
 
     def offer(self) -> None:
         """Brings the kept memory up to date, before a step begins."""
-        skeleton, tensors = self._take_apart(self._tree())
-        missing = {}
-        for name, tensor in {**tensors, **self._module_tensors()}.items():
-            if name in self._kept and _form(tensor)[:3] == _form(self._kept[name])[:3]:
-                self._keep(name, tensor)
-            else:
-                missing[name] = _form(tensor)
-        text = json.dumps([skeleton, missing, self._frozen_checksum]).encode()
+        tree = self._tree()
+        moments = tree.pop(_MOMENTS)
+        if self._offered is None or not self._offered.are_as_before(moments):
+            parts = self._take_apart({_MOMENTS: moments})
+            self._offered = _Offered(moments, parts, self._keep_all(parts.tensors))
+        (_, entries), tensors = self._take_apart(tree)
+        missing = {**self._offered.missing, **self._keep_all({**tensors, **self._module_tensors()})}
+        skeleton = f'["dict", [{", ".join([self._offered.entry, *map(json.dumps, entries)])}]]'
+        text = f"[{skeleton}, {json.dumps(missing)}, {self._frozen_checksum}]".encode()
         if _TEXT_HEADER.size + len(text) > len(self._text):
             text = b""
         _TEXT_HEADER.pack_into(self._text, 0, len(text), checksum([text]))
@@ -141,7 +182,7 @@ class TrainingState:
 
     def _tree(self) -> dict[str, Any]:
         return {
-            _MOMENTS: {i: owner.state[each] for i, (owner, each) in self._owned.items() if owner.state.get(each)},
+            _MOMENTS: {i: state for i, (owner, each) in self._owned.items() if (state := owner.state.get(each))},
             _GROUPS: [{key: each for key, each in group.items() if key != "params"} for group in self._groups()],
             "keep": [other.state_dict() for other in self._others],
         }
@@ -164,15 +205,25 @@ class TrainingState:
             other.load_state_dict(state)
 
     def _module_tensors(self) -> dict[str, torch.Tensor]:
-        buffers = {name: each for name, each in self._weights.buffers().items() if name in self._lasting}
-        tensors = {**self._weights.parameters, **buffers}
-        return {f"module.{name}": each for name, each in tensors.items() if has_plain_memory(each)}
+        buffers = self._weights.buffers() if self._lasting else {}
+        return {**self._parameters, **_of_module({name: buffers[name] for name in self._lasting & buffers.keys()})}
+
+    def _keep_all(self, tensors: Mapping[str, torch.Tensor]) -> dict[str, Any]:
+        """Returns the forms of the tensors that fit no block of the kept memory."""
+        missing = {}
+        for name, tensor in tensors.items():
+            if self._kept.get(name) is tensor and self._addresses[name] == tensor.data_ptr():
+                continue
+            if name in self._kept and _form(tensor)[:3] == _form(self._kept[name])[:3]:
+                self._keep(name, tensor)
+            else:
+                missing[name] = _form(tensor)
+        return missing
 
     def _keep(self, name: str, tensor: torch.Tensor) -> None:
-        array = self._comm._kept.get(name)
-        if array is None or array.data_ptr() != tensor.data_ptr():
+        if self._addresses.get(name) != tensor.data_ptr():
             self._comm.keep(name, tensor.detach())
-        self._kept[name] = tensor
+        self._kept[name], self._addresses[name] = tensor, tensor.data_ptr()
 
     def _room_for(self, forms: Mapping[str, Any], mine: Parts) -> dict[str, torch.Tensor]:
         def room(name: str) -> torch.Tensor:

@@ -13,7 +13,7 @@ import torch
 
 from .._checks.replicas import bytes_of, from_bytes, has_plain_memory
 
-_PLAIN = (bool, int, float, str, type(None))
+PLAIN = (bool, int, float, str, type(None))
 _LENGTH_BYTES = 8  # of the text with which a packed tree begins
 
 
@@ -56,12 +56,12 @@ def take_apart(tree: Any, own: Collection[int] = (), *, with_rare: bool = False)
                 return ["scalar", node.dtype.str, node.item()]
             tensors[path] = torch.frombuffer(bytearray(node.tobytes() or b"\0"), dtype=torch.uint8)
             return ["array", node.dtype.str, list(node.shape)]
-        if isinstance(node, _PLAIN):
+        if isinstance(node, PLAIN):
             return node
         if isinstance(node, torch.Tensor) and has_plain_memory(node) and not (node.numel() and node.data_ptr() in own):
             tensors[path] = node if _has_no_gaps(node) else node.contiguous()
             return ["tensor"]
-        if isinstance(node, dict) and all(isinstance(key, _PLAIN) for key in node):
+        if isinstance(node, dict) and all(isinstance(key, PLAIN) for key in node):
             return ["dict", [[key, visit(each, _below(path, key))] for key, each in node.items()]]
         if type(node) in (list, tuple):
             return [type(node).__name__, [visit(each, _below(path, index)) for index, each in enumerate(node)]]
@@ -76,7 +76,7 @@ def take_apart(tree: Any, own: Collection[int] = (), *, with_rare: bool = False)
 def put_together(skeleton: Any, tensors: Mapping[str, torch.Tensor], own: Any, path: str = "") -> Any:
     """own: this process's tree. It gives the classes of dicts, and the objects that do not travel."""
     if not isinstance(skeleton, list):
-        return own if type(own) not in _PLAIN and isinstance(own, _PLAIN) and own == skeleton else skeleton
+        return own if type(own) not in PLAIN and isinstance(own, PLAIN) and own == skeleton else skeleton
     kind, *rest = skeleton
     if kind == "tensor":
         return tensors[path]

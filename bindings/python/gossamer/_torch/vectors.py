@@ -8,16 +8,19 @@ from typing import NamedTuple, Optional
 
 import torch
 
-from .._checks.replicas import is_finite, local, piece_length, real
+from .._checks.replicas import is_finite, local, piece_length, real, reals
 from .._core.communicator import Comm, Tensor
 from .._core.devices import await_device, host_memory
 from .buckets import real_form
 from .placement import device_of
+from .states import ask_for_huge_pages
 
 _LEAST_SIDE_IN_STACK = 32  # The kernels of one-dimensional convolutions are shorter.
 _LEAST_SIDE_OF_MATRIX = 8  # as in lib/state/matrices.hpp
+_PIECE = 1 << 16  # elements; several passes over so many stay in the cache
 
-Masters = Mapping[int, torch.Tensor]  # master weights by their parameter's id, during an exchange
+#: Master weights by their parameter's id, during an exchange. Rounded, they have the parameter's values.
+Masters = Mapping[int, torch.Tensor]
 
 
 def is_stack(parameter: torch.Tensor) -> bool:
@@ -35,15 +38,24 @@ def sides_of(parameter: torch.Tensor, splits_stacks: bool = True) -> list[tuple[
     return [(rows, count // rows)]
 
 
+def _host_zeros(count: int, dtype: torch.dtype, device: torch.device) -> torch.Tensor:
+    values = host_memory([count], dtype, device)
+    ask_for_huge_pages(values)
+    return values.zero_()
+
+
 class Vector:
     """A copy of parameters of one type, or of their gradients, in host memory."""
 
     def __init__(self, tensor: Tensor, parameters: Sequence[torch.Tensor], dtype: str) -> None:
         self.tensor = tensor
         self.parameters = parameters
-        count = sum(real(each).numel() for each in parameters)
-        self.values = host_memory([count], getattr(torch, dtype), device_of(parameters)).zero_()
-        self._all = self._written = range(count)
+        shapes = [real(each).shape for each in parameters]
+        counts = [each.numel() for each in shapes]
+        self.values = _host_zeros(sum(counts), getattr(torch, dtype), device_of(parameters))
+        self._copies = [part.view(shape) for part, shape in zip(self.values.split(counts), shapes)]
+        self._starts = list(itertools.accumulate(counts, initial=0))
+        self._all = self._written = range(sum(counts))
         self._corrected = range(0)  # The mix under way adds a late result to these elements.
         self._is_added_on_device = False  # Then `values` has zeros there, and the next field has the former values.
         self._uncorrected = torch.empty(0, device="cpu")
@@ -81,8 +93,7 @@ class Vector:
 
     def write_from(self, values: torch.Tensor) -> None:
         """Gives the parameters the values of such a vector."""
-        reals = [real(each) for each in self.parameters]
-        for tensor, part in zip(reals, values.split([each.numel() for each in reals])):
+        for tensor, part in zip(map(real, self.parameters), values.split([each.numel() for each in self._copies])):
             tensor.copy_(part.view(tensor.shape))
 
     def is_finite(self) -> bool:
@@ -90,12 +101,7 @@ class Vector:
 
     def parts(self) -> Iterator[tuple[torch.Tensor, torch.Tensor]]:
         """Each parameter with its part of `values`, which has the parameter's real shape."""
-        return zip(self.parameters, (copy for _, copy in self._pairs(self.parameters)))
-
-    def _pairs(self, tensors: Sequence[torch.Tensor]) -> Iterator[tuple[torch.Tensor, torch.Tensor]]:
-        reals = [real(each) for each in tensors]
-        for tensor, copy in zip(reals, self.values.split([each.numel() for each in reals])):
-            yield tensor, copy.view(tensor.shape)
+        return zip(self.parameters, self._copies)
 
     def _part(self, elements: range) -> torch.Tensor:
         return self.values[elements.start : elements.stop]
@@ -108,34 +114,37 @@ class Vector:
 
     def _overlaps(
         self, tensors: Sequence[torch.Tensor], elements: range
-    ) -> Iterator[tuple[torch.Tensor, torch.Tensor, slice]]:
-        """Each tensor that has some of the elements, with its part of `values`, and the elements' place in both. The
-        iteration ends when the devices have ended all copies that were started meanwhile."""
-        start, devices = 0, set()
-        for tensor, copy in self._pairs(tensors) if elements else ():
-            first, last = max(elements.start - start, 0), min(elements.stop - start, tensor.numel())
-            start += tensor.numel()
-            if first < last:
+    ) -> Iterator[tuple[torch.Tensor, torch.Tensor, Optional[slice]]]:
+        """Each tensor that has some of the elements, with its part of `values`, and the elements' place in both, unless
+        they fill it. The iteration ends when the devices have ended all copies that were started meanwhile."""
+        first, last, devices = elements.start, elements.stop, set()
+        for tensor, copy, start, end in zip(
+            reals(tensors if elements else ()), self._copies, self._starts, self._starts[1:]
+        ):
+            if first < end and start < last:
                 devices.add(tensor.device)
-                yield tensor, copy, slice(first, last)
+                is_whole = first <= start and end <= last
+                yield tensor, copy, None if is_whole else slice(max(first - start, 0), last - start)
         for device in devices:
             await_device(device)
 
+    @torch.no_grad()
     def _copy_to_host(self, tensors: Sequence[torch.Tensor], elements: range) -> None:
         for tensor, copy, place in self._overlaps(tensors, elements):
-            if place.stop - place.start == tensor.numel():
+            if place is None:
                 copy.copy_(tensor, non_blocking=True)
             else:
                 copy.view(-1)[place].copy_(tensor.reshape(-1)[place], non_blocking=True)
 
+    @torch.no_grad()
     def _copy_from_host(self, tensors: Sequence[torch.Tensor], elements: range, adds: bool = False) -> None:
         length = 8 * piece_length(tensors) if adds else 0
         for tensor, copy, place in self._overlaps(tensors, elements):
-            if place.stop - place.start == tensor.numel() and not adds:
+            if place is None and not adds:
                 tensor.copy_(copy, non_blocking=True)
                 continue
             dense = tensor.contiguous()
-            target, source = dense.view(-1)[place], copy.view(-1)[place]
+            target, source = (each.view(-1)[place or slice(None)] for each in (dense, copy))
             if adds:
                 for weights, result in zip(target.split(length), source.split(length)):
                     weights.add_(result.to(weights.device, non_blocking=True))
@@ -155,19 +164,17 @@ class WideVector(Vector):
 
     def read(self, tensors: Optional[Sequence[torch.Tensor]] = None) -> None:
         for parameter, copy in self.parts():
-            narrow = real(parameter).cpu()
             if id(parameter) in self._masters:
-                precise = real(self._masters[id(parameter)]).to(copy)
-                is_current = precise.to(narrow.dtype) == narrow  # The parameter may have been overwritten.
-                copy.copy_(torch.where(is_current, precise, narrow.to(copy)))
-            else:  # The vector keeps what the last write has rounded away.
-                copy.sub_(copy.to(narrow.dtype)).nan_to_num_(0, 0, 0).add_(narrow)
+                copy.copy_(real(self._masters[id(parameter)]))
+                continue
+            for wide, narrow in zip(copy.view(-1).split(_PIECE), real(parameter).cpu().reshape(-1).split(_PIECE)):
+                # The vector keeps what the last write has rounded away.
+                wide.sub_(wide.to(narrow.dtype)).nan_to_num_(0, 0, 0).add_(narrow)
 
     def write(self, tensors: Optional[Sequence[torch.Tensor]] = None) -> None:
-        super().write()
         for parameter, copy in self.parts():
-            if id(parameter) in self._masters:
-                real(self._masters[id(parameter)]).copy_(copy)
+            master = self._masters.get(id(parameter))
+            real(parameter).copy_(copy if master is None else real(master).copy_(copy))
 
     def read_due(self) -> None:
         self.read()

@@ -14,7 +14,8 @@ import torch.distributed as dist
 from .._checks.replicas import gather_json, has_plain_memory, with_fingerprints
 from .._core.process_groups import Blobs
 from .._torch.islands import unwrapped
-from .._torch.selection import Tensors, shared_among
+from .._torch.layers import Tensors
+from .._torch.selection import shared_among
 from .._torch.trees import pack, unpack
 
 

@@ -80,6 +80,29 @@ class OuterSteps(unittest.TestCase):
                 on_host = on_ranks(3, with_moves, config, way, ["cpu"] * 3)
                 self.assertTrue(on_ranks(3, with_moves, config, way, ["gpu", "cpu", "gpu"]) == on_host)
 
+    def test_master_weights_on_any_device_get_the_same_bits(self):
+        class WithMasters(torch.optim.SGD):
+            pass
+
+        def train(rank, device, device_of_masters):
+            model = network(80, 2).to(device, torch.bfloat16)
+            optimizer = WithMasters(model.parameters(), 0)
+            with gossamer.torch.Gossip(model, optimizer, "timeout=120") as gossip:
+                masters = torch.nn.ParameterList(each.detach().float() for each in model.parameters())
+                masters.to(device_of_masters)
+                for step in range(3):
+                    move(masters, rank, step)
+                    for each, master in zip(model.parameters(), masters):
+                        optimizer.state[each]["master"] = master
+                        each.data.copy_(master.detach())
+                    gossip.step()
+            return weights_of(model).tolist(), weights_of(masters).tolist()
+
+        on_host = on_ranks(2, train, "cpu", "cpu")
+        self.assertTrue(on_host[0] == on_host[1])
+        for device_of_masters in "cuda", "cpu":
+            self.assertTrue(on_ranks(2, train, "cuda", device_of_masters) == on_host, device_of_masters)
+
     @simulated_only
     def test_a_period_copies_the_model_once_each_way(self):
         def train(rank, way):

@@ -243,12 +243,13 @@ class Stacks(unittest.TestCase):
     def tensors(self):
         torch.manual_seed(0)
         shapes = [(3, 5), (5, 3), (), (0, 2), (70, 100), (600, 600)] * 2 + [(100_000,)] * 3
-        return {str(number): torch.randn(shape, requires_grad=True) for number, shape in enumerate(shapes)}
+        tensors = {str(number): torch.randn(shape, requires_grad=True) for number, shape in enumerate(shapes)}
+        return {**tensors, "transposed": torch.randn(5, 3).t()}
 
     def test_a_nan_or_an_infinity_is_found_in_any_tensor(self):
         self.assertTrue(stacks.are_finite({**self.tensors(), "overflows": torch.full([4], 3e38)}))
         for (name, tensor), value in itertools.product(self.tensors().items(), (torch.nan, -torch.inf)):
-            tensor.data.view(-1)[-1:] = value
+            tensor.data.as_strided([tensor.numel()], [1])[-1:] = value
             self.assertEqual(stacks.are_finite({**self.tensors(), name: tensor}), tensor.numel() == 0, name)
 
     def test_a_limit_belongs_to_its_own_tensor(self):

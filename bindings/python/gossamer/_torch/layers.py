@@ -6,7 +6,7 @@ import contextlib
 import itertools
 import operator
 from collections.abc import Iterator
-from typing import Any, Optional
+from typing import Optional
 
 import torch
 
@@ -18,10 +18,10 @@ _LAYERS, _PARAMETERS, _BUFFERS = "_modules", "_parameters", "_buffers"  # the ta
 class _Tables:
     """One table of each layer, with the entries that it had when this object was made."""
 
-    def __init__(self, attributes: list[dict[str, Any]], kind: str) -> None:
-        self._attributes = attributes
-        self._table_of = operator.itemgetter(kind)
-        self._tables = list(map(self._table_of, attributes))
+    def __init__(self, layers: list[torch.nn.Module], kind: str) -> None:
+        self._layers = layers
+        self._table_of = operator.attrgetter(kind)
+        self._tables = list(map(self._table_of, layers))
         self._are_dicts = all(isinstance(each, dict) for each in self._tables)  # TorchScript's are not.
         self._names = [name for table in self._tables for name in table.keys()]  # noqa: SIM118
         self._owners = [table for table in self._tables for _ in range(len(table))]
@@ -31,7 +31,7 @@ class _Tables:
         """All loops run in C."""
         return (
             self._are_dicts
-            and all(map(operator.is_, map(self._table_of, self._attributes), self._tables))
+            and all(map(operator.is_, map(self._table_of, self._layers), self._tables))
             and list(itertools.chain.from_iterable(filter(None, self._tables))) == self._names
             and all(map(operator.is_, map(dict.get, self._owners, self._names), self._entries))
         )
@@ -44,7 +44,7 @@ class Layers:
 
     def __init__(self, module: torch.nn.Module) -> None:
         self.module = module
-        self._attributes: list[dict[str, Any]] = []  # of each layer
+        self._layers: list[torch.nn.Module] = []
         self._tables: dict[str, _Tables] = {}  # by their kind
         self._found: dict[str, Tensors] = {}
         self._seen: Optional[set[str]] = None  # within `unchanged`: the kinds of tables that need no further look
@@ -71,10 +71,10 @@ class Layers:
         if getattr(walk, "__func__", None) is not getattr(torch.nn.Module, method):  # It may depend on anything.
             return dict(walk())
         if self._have_changed(_LAYERS):
-            self._attributes = list(map(vars, self.module.modules()))
-            self._tables = {_LAYERS: _Tables(self._attributes, _LAYERS)}
+            self._layers = list(self.module.modules())
+            self._tables = {_LAYERS: _Tables(self._layers, _LAYERS)}
         if self._have_changed(kind):
-            self._found[kind], self._tables[kind] = dict(walk()), _Tables(self._attributes, kind)
+            self._found[kind], self._tables[kind] = dict(walk()), _Tables(self._layers, kind)
         return self._found[kind]
 
     def _have_changed(self, kind: str) -> bool:

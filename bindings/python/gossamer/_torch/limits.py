@@ -34,13 +34,13 @@ def _end_of(values: torch.Tensor, highest: bool) -> tuple[torch.Tensor, torch.Te
     return found, (values == found.unsqueeze(1)).sum(1, dtype=torch.int32)
 
 
-def _limits_of(values: torch.Tensor) -> list[list[float]]:
-    """The lowest and the highest value of each row. A side on which no weights pile up is infinite."""
+def _limits_of(stack: torch.Tensor) -> list[list[float]]:
+    """The lowest and the highest value of each tensor. A side on which no weights pile up is infinite."""
+    values = stack.reshape(len(stack), stack[0].numel())
     if values.shape[1] <= _LEAST_AT_LIMIT:
         return [_NO_LIMITS] * len(values)
-    ends, at_ends = (
-        torch.stack(each, 1) for each in zip(_end_of(values, highest=False), _end_of(values, highest=True))
-    )
+    both = zip(_end_of(values, highest=False), _end_of(values, highest=True))
+    ends, at_ends = (torch.stack(each, 1) for each in both)
     is_limit = (at_ends >= _LEAST_AT_LIMIT) & (ends[:, :1] < ends[:, 1:])
     if values.element_size() == 2:  # So few values exist that weights pile up by themselves.
         is_limit &= ends == 0
@@ -48,12 +48,12 @@ def _limits_of(values: torch.Tensor) -> list[list[float]]:
 
 
 def _common(limits: list[list[float]]) -> list[float]:
-    return [side[0] if len(set(side)) == 1 else none for side, none in zip(zip(*limits), _NO_LIMITS)]
+    lows, highs = map(set, zip(*limits))
+    return [lows.pop() if len(lows) == 1 else -math.inf, highs.pop() if len(highs) == 1 else math.inf]
 
 
 def _lasting(before: Mapping[str, list[float]], now: Mapping[str, list[float]]) -> dict[str, list[float]]:
-    both = ((name, each, before[name]) for name, each in now.items() if name in before)
-    limits = {name: _common([each, old]) for name, each, old in both if each[0] == old[0] or each[1] == old[1]}
+    limits = {name: _common([each, before[name]]) for name, each in now.items() if name in before}
     return {name: each for name, each in limits.items() if each != _NO_LIMITS}
 
 
@@ -74,7 +74,7 @@ class Limits:
         searches = not in_each_step or self._exchanges < _SEARCH_PERIOD or self._exchanges % _SEARCH_PERIOD == 0
         self._exchanges += 1
         searched = parameters if searches else {name: parameters[name] for name in parameters.keys() & self._limited}
-        found = (pair for names, matrix in stacks(searched) for pair in zip(names, _limits_of(matrix)))
+        found = (pair for names, stack in stacks(searched) for pair in zip(names, _limits_of(stack)))
         before, self._last = self._last, {name: each for name, each in found if each != _NO_LIMITS}
         self._limited.update(self._last)
         self._seen = None if before is None else _lasting(before, self._last)

@@ -86,12 +86,10 @@ class Selection:
         return self._wanted_among(self.present())
 
     def _wanted_among(self, present: Tensors) -> Tensors:
-        staying = self._staying
-        further = [
-            (name, each) for name, each in present.items() if staying.get(name) is not each and each.requires_grad
-        ]
+        staying, named = self._staying, present.items()
+        further = [(name, each) for name, each in named if staying.get(name) is not each and each.requires_grad]
         added = self.shared(further).keys() - self._unsaved
-        return {name: each for name, each in present.items() if staying.get(name) is each or name in added}
+        return {name: each for name, each in named if staying.get(name) is each or name in added}
 
     def frozen(self) -> Tensors:
         """The parameters that the ranks have alike without exchanges."""

@@ -206,13 +206,14 @@ class TrainingState:
 
     def _module_tensors(self) -> dict[str, torch.Tensor]:
         buffers = self._weights.buffers() if self._lasting else {}
-        return {**self._parameters, **_of_module({name: buffers[name] for name in self._lasting & buffers.keys()})}
+        lasting = {name: each for name, each in buffers.items() if name in self._lasting}
+        return {**self._parameters, **_of_module(lasting)}
 
     def _keep_all(self, tensors: Mapping[str, torch.Tensor]) -> dict[str, Any]:
         """Returns the forms of the tensors that fit no block of the kept memory."""
         missing = {}
         for name, tensor in tensors.items():
-            if self._kept.get(name) is tensor and self._addresses[name] == tensor.data_ptr():
+            if self._addresses.get(name) == tensor.data_ptr() and self._kept[name] is tensor:
                 continue
             if name in self._kept and _form(tensor)[:3] == _form(self._kept[name])[:3]:
                 self._keep(name, tensor)

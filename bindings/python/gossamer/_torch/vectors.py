@@ -118,9 +118,8 @@ class Vector:
         """Each tensor that has some of the elements, with its part of `values`, and the elements' place in both, unless
         they fill it. The iteration ends when the devices have ended all copies that were started meanwhile."""
         first, last, devices = elements.start, elements.stop, set()
-        for tensor, copy, start, end in zip(
-            reals(tensors if elements else ()), self._copies, self._starts, self._starts[1:]
-        ):
+        tensors = reals(tensors) if elements else ()
+        for tensor, copy, start, end in zip(tensors, self._copies, self._starts, self._starts[1:]):
             if first < end and start < last:
                 devices.add(tensor.device)
                 is_whole = first <= start and end <= last

@@ -26,17 +26,12 @@ _madvise.argtypes = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int
 _marked: weakref.WeakValueDictionary[int, torch.Tensor] = weakref.WeakValueDictionary()  # by their ids
 
 
-def ask_for_huge_pages(tensor: torch.Tensor) -> None:
-    """For a new tensor in host memory, as NumPy does: the faults of small pages take longer than writing the tensor."""
-    size = tensor.numel() * tensor.element_size()
+def tensor_room(size: int) -> torch.Tensor:
+    """Asks for huge pages, as NumPy does: the faults of small pages take longer than writing the state."""
+    tensor = torch.empty(size, dtype=torch.uint8, device="cpu")
     if size >= 2 * _HUGE_PAGE_BYTES and hasattr(mmap, "MADV_HUGEPAGE"):
         before = -tensor.data_ptr() % _HUGE_PAGE_BYTES
         _madvise(tensor.data_ptr() + before, size - before, mmap.MADV_HUGEPAGE)  # Without such pages this does nothing.
-
-
-def tensor_room(size: int) -> torch.Tensor:
-    tensor = torch.empty(size, dtype=torch.uint8, device="cpu")
-    ask_for_huge_pages(tensor)
     return marked(tensor)
 
 

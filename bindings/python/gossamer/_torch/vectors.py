@@ -13,7 +13,6 @@ from .._core.communicator import Comm, Tensor
 from .._core.devices import await_device, host_memory
 from .buckets import real_form
 from .placement import device_of
-from .states import ask_for_huge_pages
 
 _LEAST_SIDE_IN_STACK = 32  # The kernels of one-dimensional convolutions are shorter.
 _LEAST_SIDE_OF_MATRIX = 8  # as in lib/state/matrices.hpp
@@ -38,12 +37,6 @@ def sides_of(parameter: torch.Tensor, splits_stacks: bool = True) -> list[tuple[
     return [(rows, count // rows)]
 
 
-def _host_zeros(count: int, dtype: torch.dtype, device: torch.device) -> torch.Tensor:
-    values = host_memory([count], dtype, device)
-    ask_for_huge_pages(values)
-    return values.zero_()
-
-
 class Vector:
     """A copy of parameters of one type, or of their gradients, in host memory."""
 
@@ -52,7 +45,7 @@ class Vector:
         self.parameters = parameters
         shapes = [real(each).shape for each in parameters]
         counts = [each.numel() for each in shapes]
-        self.values = _host_zeros(sum(counts), getattr(torch, dtype), device_of(parameters))
+        self.values = host_memory([sum(counts)], getattr(torch, dtype), device_of(parameters)).zero_()
         self._copies = [part.view(shape) for part, shape in zip(self.values.split(counts), shapes)]
         self._starts = list(itertools.accumulate(counts, initial=0))
         self._all = self._written = range(sum(counts))

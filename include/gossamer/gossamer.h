@@ -310,6 +310,11 @@ GOSS_API goss_status goss_ibroadcast(goss_tensor* tensor, void* data, int root, 
 GOSS_API goss_status goss_comm_allgather(goss_comm* comm, const void* mine, size_t bytes, void* all, size_t capacity,
                                          size_t* sizes);
 
+/* Like goss_comm_allgather, with memory of its own for each rank's bytes: parts[r] has sizes[r] bytes. This rank's part
+ * is what it gives, and is only read. Other ranks may answer with goss_comm_allgather. If `sizes` are not the numbers
+ * that the ranks give, all ranks get ARGUMENT. */
+GOSS_API goss_status goss_comm_allgather_parts(goss_comm* comm, void* const* parts, const size_t* sizes);
+
 /* Returns when all ranks have called goss_barrier. */
 GOSS_API goss_status goss_barrier(goss_comm* comm);
 

@@ -129,6 +129,13 @@ goss_status goss_comm_allgather(goss_comm* comm, const void* mine, size_t bytes,
   });
 }
 
+goss_status goss_comm_allgather_parts(goss_comm* comm, void* const* parts, const size_t* sizes) {
+  return guard([&] {
+    Communicator& communicator = comm_between_steps(comm, "goss_comm_allgather_parts");
+    communicator.tensors().add_traffic(all_gather_parts(communicator.team(), parts, sizes));
+  });
+}
+
 goss_status goss_alloc(goss_comm* comm, size_t bytes, void** memory) {
   return guard([&] {
     const Team& team = comm_of(comm).team();

@@ -2,8 +2,9 @@
 
 #include <algorithm>
 #include <cstring>
-#include <numeric>
+#include <utility>
 
+#include "base/philox.hpp"
 #include "lib/device/host_view.hpp"
 #include "lib/team/team_call.hpp"
 
@@ -20,46 +21,70 @@ struct BroadcastArguments {
 };
 
 struct GatherArguments {
-  enum class Wants : std::uint64_t { bytes, sizes, sizes_first };
+  enum class Wants : std::uint64_t { bytes, sizes, sizes_first, parts };
   std::uint64_t bytes = 0;
-  std::uint64_t capacity = 0;
+  std::uint64_t room = 0;  ///< The capacity, or for `parts` the hash of their sizes.
   Wants wants = Wants::bytes;
+
+  [[nodiscard]] bool has_memory() const { return wants == Wants::bytes || wants == Wants::parts; }
 };
+
+std::uint64_t hash_of(std::span<const std::size_t> sizes) {
+  return fnv1a(reinterpret_cast<const char*>(sizes.data()), sizes.size_bytes());
+}
 
 /// Returns whether a rank asks for the sizes, and will then call again.
 bool has_second_call(const std::vector<GatherArguments>& all) {
   using enum GatherArguments::Wants;
-  const auto first_that = [&](auto wants) { return std::ranges::find(all, wants, &GatherArguments::wants); };
-  if (first_that(sizes) != all.end() && first_that(bytes) != all.end()) {
-    fail(Status::mismatch, "rank ", first_that(sizes) - all.begin(), " calls goss_comm_allgather with all NULL, rank ",
-         first_that(bytes) - all.begin(), " with memory: pass NULL on all ranks, or on none");
+  const auto without = std::ranges::find(all, sizes, &GatherArguments::wants);
+  const auto with = std::ranges::find_if(all, &GatherArguments::has_memory);
+  if (without != all.end() && with != all.end()) {
+    fail(Status::mismatch, "rank ", without - all.begin(), " calls goss_comm_allgather with all NULL, rank ",
+         with - all.begin(), " with memory: pass NULL on all ranks, or on none");
   }
-  return first_that(sizes_first) != all.end();
+  return std::ranges::find(all, sizes_first, &GatherArguments::wants) != all.end();
 }
 
-/// Throws `argument` if some rank has too little room for the bytes of all ranks.
-void expect_capacity(const std::vector<GatherArguments>& all) {
+/// Throws `argument` if some rank's memory does not fit the bytes of all ranks.
+void expect_room(const std::vector<GatherArguments>& all, std::span<const std::size_t> sizes) {
   std::size_t total = 0;
-  for (const GatherArguments& each : all) total += std::min(each.bytes, SIZE_MAX - total);
-  const auto least = std::ranges::min_element(all, {}, &GatherArguments::capacity);
-  if (least->capacity >= total) return;
-  fail(Status::argument, "the ranks give ", total, " bytes, and the capacity on rank ", least - all.begin(), " is ",
-       least->capacity);
+  for (const std::size_t size : sizes) total += std::min(size, SIZE_MAX - total);
+  const std::uint64_t hash = hash_of(sizes);
+  for (std::size_t rank = 0; rank < all.size(); ++rank) {
+    if (all[rank].wants == GatherArguments::Wants::parts) {
+      if (all[rank].room == hash) continue;
+      fail(Status::argument, "the parts on rank ", rank,
+           " have other sizes than the ranks give: ask goss_comm_allgather for the sizes");
+    }
+    if (all[rank].room >= total) continue;
+    fail(Status::argument, "the ranks give ", total, " bytes, and the capacity on rank ", rank, " is ", all[rank].room);
+  }
 }
 
-void gather_parts(TeamCall& call, const std::byte* mine, std::byte* all, const std::vector<std::size_t>& sizes) {
-  std::vector<std::size_t> offsets(sizes.size());
-  std::exclusive_scan(sizes.begin(), sizes.end(), offsets.begin(), std::size_t{0});
-  const auto part_of = [&](std::size_t rank) { return MutableBytes(all + offsets[rank], sizes[rank]); };
-  const MutableBytes own = part_of(static_cast<std::size_t>(call.team().rank));
-  if (!own.empty()) std::memmove(own.data(), mine, own.size());
-  const std::size_t longest = std::ranges::max(sizes);
-  if (longest > 0 && longest <= kMostPadded / sizes.size()) {
-    return call.gather(own, longest, [&](std::size_t rank, Bytes padded) {
-      std::ranges::copy(padded.first(sizes[rank]), part_of(rank).begin());
+/// Compares the ranks' calls in `call`, and returns the number of bytes that each rank gives. A rank with memory
+/// answers twice if another rank first asks for the sizes.
+std::vector<std::size_t> agree_on_sizes(const Team& team, std::optional<TeamCall>& call, const GatherArguments& mine,
+                                        const std::optional<Error>& refusal) {
+  std::vector<GatherArguments> all;
+  do {
+    all = call.emplace(team, CallHeader::Kind::all_gather_of_bytes).compare(mine, refusal);
+  } while (has_second_call(all) && mine.has_memory());
+  std::vector<std::size_t> sizes(all.size());
+  std::ranges::transform(all, sizes.begin(), &GatherArguments::bytes);
+  if (mine.has_memory()) expect_room(all, sizes);
+  return sizes;
+}
+
+/// Fills the parts of the other ranks.
+void gather_parts(TeamCall& call, std::span<const MutableBytes> parts) {
+  const auto own = static_cast<std::size_t>(call.team().rank);
+  const std::size_t longest = std::ranges::max(parts, {}, &MutableBytes::size).size();
+  if (longest > 0 && longest <= kMostPadded / parts.size()) {
+    return call.gather(parts[own], longest, [&](std::size_t rank, Bytes padded) {
+      if (rank != own) std::ranges::copy(padded.first(parts[rank].size()), parts[rank].begin());
     });
   }
-  for (std::size_t root = 0; root < sizes.size(); ++root) call.broadcast(part_of(root), static_cast<int>(root));
+  for (std::size_t root = 0; root < parts.size(); ++root) call.broadcast(parts[root], static_cast<int>(root));
 }
 
 }  // namespace
@@ -105,18 +130,41 @@ Traffic all_gather_bytes(const Team& team, const ByteGather& given, std::vector<
     mine = input.open(const_cast<void*>(given.mine), given.bytes);
     place = output.open(given.all, given.capacity);
   });
-  for (;;) {
-    TeamCall call(team, CallHeader::Kind::all_gather_of_bytes);
-    const std::vector<GatherArguments> all = call.compare(GatherArguments{given.bytes, given.capacity, wants}, refusal);
-    if (has_second_call(all) && !only_sizes) continue;
-    sizes.resize(all.size());
-    std::ranges::transform(all, sizes.begin(), &GatherArguments::bytes);
-    if (only_sizes) return {};
-    expect_capacity(all);
-    gather_parts(call, mine, place, sizes);
-    output.write_back();
-    return call.traffic();
-  }
+  std::optional<TeamCall> call;
+  sizes = agree_on_sizes(team, call, {given.bytes, given.capacity, wants}, refusal);
+  if (only_sizes) return {};
+  std::vector<MutableBytes> parts;
+  parts.reserve(sizes.size());
+  for (const std::size_t size : sizes) parts.emplace_back(std::exchange(place, place + size), size);
+  if (given.bytes > 0) std::memmove(parts[static_cast<std::size_t>(team.rank)].data(), mine, given.bytes);
+  gather_parts(*call, parts);
+  output.write_back();
+  return call->traffic();
+}
+
+Traffic all_gather_parts(const Team& team, void* const* parts, const std::size_t* sizes) {
+  const auto ranks = static_cast<std::size_t>(team.size);
+  const auto own = static_cast<std::size_t>(team.rank);
+  GatherArguments mine{.wants = GatherArguments::Wants::parts};
+  std::vector<HostView> views;
+  std::vector<MutableBytes> places;
+  const std::optional<Error> refusal = error_of([&] {
+    if (parts == nullptr || sizes == nullptr) fail(Status::argument, parts == nullptr ? "parts" : "sizes", " is NULL");
+    mine.bytes = sizes[own];
+    mine.room = hash_of({sizes, ranks});
+    views.reserve(ranks);
+    for (std::size_t rank = 0; rank < ranks; ++rank) {
+      if (parts[rank] == nullptr && sizes[rank] > 0) fail(Status::argument, "parts[", rank, "] is NULL");
+      HostView& view = views.emplace_back(team.config.copies_device_memory);
+      places.emplace_back(view.open(parts[rank], sizes[rank]), sizes[rank]);
+    }
+  });
+  std::optional<TeamCall> call;
+  agree_on_sizes(team, call, mine, refusal);
+  gather_parts(*call, places);
+  for (std::size_t rank = 0; rank < ranks; ++rank)
+    if (rank != own) views[rank].write_back();
+  return call->traffic();
 }
 
 }  // namespace gossamer

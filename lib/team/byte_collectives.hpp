@@ -23,4 +23,7 @@ struct ByteGather {
 /// `sizes` gets the number of bytes of each rank.
 Traffic all_gather_bytes(const Team& team, const ByteGather& given, std::vector<std::size_t>& sizes);
 
+/// The same call, in place: `parts` and `sizes` have an entry for each rank.
+Traffic all_gather_parts(const Team& team, void* const* parts, const std::size_t* sizes);
+
 }  // namespace gossamer

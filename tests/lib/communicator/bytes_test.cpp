@@ -1,6 +1,7 @@
-// goss_comm_broadcast and goss_comm_allgather.
+// goss_comm_broadcast, goss_comm_allgather and goss_comm_allgather_parts.
 #include <doctest/doctest.h>
 
+#include <array>
 #include <functional>
 #include <numeric>
 
@@ -47,11 +48,39 @@ void gather(goss_comm* comm, const std::function<std::size_t(int)>& size_of) {
   expect(all == expected && sizes == expected_sizes, "other bytes in place, of ", all.size());
 }
 
+/// Each third rank answers with goss_comm_allgather, and the others gather into parts.
+void gather_into_parts(goss_comm* comm, const std::function<std::size_t(int)>& size_of) {
+  const int rank = goss_comm_rank(comm);
+  std::vector<Text> parts;
+  std::vector<void*> places;
+  std::vector<std::size_t> sizes;
+  Text expected;
+  for (int each = 0; each < goss_comm_size(comm); ++each) {
+    const Text text = text_of(each, size_of(each));
+    expected.insert(expected.end(), text.begin(), text.end());
+    places.push_back(parts.emplace_back(each == rank ? text : Text(text.size())).data());
+    sizes.push_back(text.size());
+  }
+  Text all;
+  if (rank % 3 == 2) {
+    all.resize(expected.size() + 1);
+    const auto own = static_cast<std::size_t>(rank);
+    ok(goss_comm_allgather(comm, places[own], sizes[own], all.data(), all.size(), nullptr), "all-gather");
+    all.pop_back();
+  } else {
+    ok(goss_comm_allgather_parts(comm, places.data(), sizes.data()), "parts");
+    for (const Text& part : parts) all.insert(all.end(), part.begin(), part.end());
+  }
+  expect(all == expected, "other bytes in the parts, of ", all.size());
+}
+
 void gather_and_broadcast(goss_comm* comm, int rank) {
-  gather(comm, [](int) { return 0; });
-  gather(comm, [](int) { return 1; });
-  gather(comm, [](int each) { return static_cast<std::size_t>(each % 3) * 1009; });
-  gather(comm, [](int each) { return each == 1 ? 0 : 70001 + 40000 * static_cast<std::size_t>(each % 3); });
+  for (const auto call : {gather, gather_into_parts}) {
+    call(comm, [](int) { return 0; });
+    call(comm, [](int) { return 1; });
+    call(comm, [](int each) { return static_cast<std::size_t>(each % 3) * 1009; });
+    call(comm, [](int each) { return each == 1 ? 0 : 70001 + 40000 * static_cast<std::size_t>(each % 3); });
+  }
   for (int root = 0; root < goss_comm_size(comm); ++root) {
     for (const std::size_t bytes : {0U, 1U, 140009U}) {
       Text data = text_of(rank, bytes);
@@ -93,6 +122,16 @@ TEST_CASE("one rank's mistake is an error on all, changes nothing, and the commu
     fails(wrong ? goss_comm_broadcast(comm, data.data(), 4, 0)
                 : goss_comm_allgather(comm, "four", 4, data.data(), 12, nullptr),
           GOSS_ERR_MISMATCH, {"goss_comm_broadcast", "goss_comm_allgather"}, "calls");
+    const std::array<void*, 3> parts{&data[0], &data[10], &data[20]};
+    const std::array<void*, 3> lacking{&data[0], &data[10], nullptr};
+    const std::array<std::size_t, 3> sizes{4, 4, 4};
+    const std::array<std::size_t, 3> uneven{3, 4, 5};
+    fails(goss_comm_allgather_parts(comm, parts.data(), (wrong ? uneven : sizes).data()), GOSS_ERR_ARGUMENT,
+          {"parts on rank 1"}, "other sizes of parts");
+    fails(goss_comm_allgather_parts(comm, (wrong ? lacking : parts).data(), sizes.data()), GOSS_ERR_ARGUMENT,
+          words("parts[2] is NULL"), "no part");
+    fails(goss_comm_allgather_parts(comm, parts.data(), wrong ? nullptr : sizes.data()), GOSS_ERR_ARGUMENT,
+          words("sizes is NULL"), "no sizes");
     void* memory = nullptr;
     fails(wrong ? goss_comm_broadcast(comm, data.data(), 4, 0) : goss_alloc(comm, 64, &memory), GOSS_ERR_MISMATCH,
           {"goss_comm_broadcast", "goss_alloc"}, "kinds");

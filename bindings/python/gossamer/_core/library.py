@@ -101,6 +101,7 @@ goss_status goss_ibroadcast(goss_tensor* tensor, void* data, int root, goss_requ
 goss_status goss_comm_broadcast(goss_comm* comm, void* data, size_t bytes, int root);
 goss_status goss_comm_allgather(goss_comm* comm, const void* mine, size_t bytes, void* all, size_t capacity,
                                 size_t* sizes);
+goss_status goss_comm_allgather_parts(goss_comm* comm, void* const* parts, const size_t* sizes);
 goss_status goss_barrier(goss_comm* comm);
 goss_status goss_alloc(goss_comm* comm, size_t bytes, void** memory);
 goss_status goss_free(goss_comm* comm, void* memory);

@@ -65,6 +65,28 @@ class Refusals(unittest.TestCase):
 
         run_threads(1, body)
 
+    def test_hold_in_all_calls_for_arrays_of_numpy(self) -> None:
+        read_only = numpy.ones((3, 2), "f4")
+        read_only.flags.writeable = False
+        arrays = {
+            "read-only": read_only,
+            "not contiguous": numpy.ones((2, 3), "f4").T,
+            "make a contiguous copy": numpy.ones((3, 4), "f4")[:, ::2],
+            ">f4": numpy.ones((3, 2), ">f4"),
+            "uint32": numpy.ones((3, 2), "u4"),
+            "datetime64": numpy.ones((3, 2), "M8[s]"),
+            "object": numpy.ones((3, 2), object),
+        }
+
+        def body(comm: gossamer.Comm) -> None:
+            tensor = comm.tensor("w", shape=(3, 2))
+            for call in comm.allreduce, tensor.allreduce, lambda array: comm.average([tensor], [array]):
+                for words, array in arrays.items():
+                    with self.assertRaisesRegex(gossamer.ArgumentError, words):
+                        call(array)
+
+        run_threads(1, body)
+
 
 class Shapes(unittest.TestCase):
     def test_a_transposed_matrix_is_refused(self) -> None:

@@ -103,6 +103,15 @@ class Bytes(unittest.TestCase):
         self.assertEqual(run_threads(3, lambda comm: comm.allgather(given[comm.rank])), [wanted] * 3)
         self.assertEqual(run_threads(2, lambda comm: comm.allgather(b"")), [[b"", b""]] * 2)
 
+    def test_allgather_returns_bytes_that_the_given_arrays_no_longer_change(self) -> None:
+        values = numpy.arange(3 << 20, dtype="int32")
+        given = [values.copy(), values.reshape(-1, 4).copy().T, values[:1].astype("uint8") + 7, values.tobytes()]
+        wanted = [bytes(memoryview(each)) for each in given]
+        gathered = run_threads(4, lambda comm: comm.allgather(given[comm.rank]))
+        for array in given[:3]:
+            array[...] = 1
+        self.assertTrue(all(parts == wanted and set(map(type, parts)) == {bytes} for parts in gathered))
+
     def test_broadcast_takes_arrays_of_any_type(self) -> None:
         def body(comm: gossamer.Comm) -> object:
             with self.assertRaisesRegex(gossamer.ArgumentError, "Python objects"):

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import ctypes
+import functools
 import math
 import sys
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Optional
 
 from .devices import Staged, await_cuda_stream, await_device, is_staged
 from .errors import refuse
@@ -15,6 +16,7 @@ DTYPES = {**FLOATS, "int32": 4, "int64": 5}  # The integers are only for all-red
 # Modules whose arrays never change, though DLPack shows their memory without saying so.
 _CONSTANT = {"jax": "JAX", "jaxlib": "JAX", "tensorflow": "TensorFlow"}
 _DEFAULT_STREAM = 1  # in __cuda_array_interface__ and in DLPack
+_start_of = (ctypes.c_char * 0).from_buffer  # It refuses a buffer that has gaps or is read-only.
 
 
 class View(NamedTuple):
@@ -40,6 +42,23 @@ def _is_of_torch(array: Any) -> bool:
     return torch is not None and isinstance(array, torch.Tensor)
 
 
+@functools.lru_cache
+def type_name(dtype: object) -> str:
+    """Of a type of NumPy or PyTorch. It names the byte order unless that is the machine's."""
+    return str(dtype).removeprefix("torch.")
+
+
+def address_in_numpy(array: Any) -> Optional[int]:
+    """A short way for NumPy's own arrays, since a call takes microseconds. Returns None for all other objects, and for
+    arrays that are not contiguous or not writable."""
+    if type(array) is not getattr(sys.modules.get("numpy"), "ndarray", None):
+        return None
+    try:
+        return ctypes.addressof(_start_of(array))
+    except (TypeError, ValueError):
+        return None
+
+
 def form_like(array: Any) -> View:
     """The type and shape of an array."""
     form = _form_of_torch(array) if _is_of_torch(array) else view(array, written=False)
@@ -52,6 +71,9 @@ def view(array: Any, *, written: bool = True) -> View:
     Waits for the CUDA stream that fills the array, if the array names one. Raises ArgumentError for arrays that the
     library cannot use where they are.
     """
+    address = address_in_numpy(array)
+    if address is not None and (dtype := type_name(array.dtype)) in DTYPES:
+        return View(address, dtype, array.shape)
     if _is_of_torch(array):
         return _reached(array, _form_of_torch(array), written)
     if isinstance(array, View):
@@ -125,9 +147,9 @@ def _expect(dtype: str, *, contiguous: bool, writable: bool = True) -> None:
 def _form_of_torch(tensor: Any) -> View:
     if hasattr(tensor, "to_local"):
         refuse("a DTensor is spread over ranks: pass this rank's part, tensor.to_local()")
-    if str(tensor.layout) != "torch.strided" or tensor.is_meta:
+    if tensor.layout is not sys.modules["torch"].strided or tensor.is_meta:
         refuse(f"a {tensor.layout} tensor on {tensor.device} has no memory that the library can use")
-    dtype = str(tensor.dtype).removeprefix("torch.")
+    dtype = type_name(tensor.dtype)
     _expect(dtype, contiguous=tensor.is_contiguous())
     if tensor.is_neg():
         refuse("the tensor is a negated view, whose memory has the opposite signs: pass tensor.resolve_neg()")
@@ -142,6 +164,8 @@ def _form_of_torch(tensor: Any) -> View:
 
 def _reached(tensor: Any, form: View, written: bool) -> View:
     """Where the library finds the values of a contiguous tensor of PyTorch's."""
+    if tensor.is_cpu:
+        return form
     if not is_staged(tensor):
         await_device(tensor.device)
         return form

@@ -5,7 +5,6 @@ from __future__ import annotations
 import atexit
 import contextlib
 import ctypes
-import itertools
 import math
 import operator
 import os
@@ -16,7 +15,19 @@ from typing import Any, Callable, NamedTuple, Optional
 
 from . import library as _library
 from . import own_codecs
-from .arrays import DTYPES, FLOATS, View, expect_like, flat_memory, form_like, is_staged_tensor, memory_of, view
+from .arrays import (
+    DTYPES,
+    FLOATS,
+    View,
+    address_in_numpy,
+    expect_like,
+    flat_memory,
+    form_like,
+    is_staged_tensor,
+    memory_of,
+    type_name,
+    view,
+)
 from .closing import Closing
 from .config import encoded, read_value
 from .devices import Staged, copier_of
@@ -29,7 +40,7 @@ from .pool import Pool, Streaming
 from .report import Report, report_of
 from .requests import AverageRequest, Request
 from .signals import heed_ctrl_c, interruptions, raise_interruption
-from .states import Room, memory, pointer, saved_by
+from .states import Room, as_bytes, bytes_room, memory, pointer, saved_by
 
 _SUMS = {"sum": 0, "mean": 1}  # goss_op
 _OPS = {**_SUMS, "min": 2, "max": 3}  # Minima and maxima are only for all-reduces without a tensor.
@@ -143,7 +154,9 @@ def _dims(form: View) -> Any:
 
 
 def _pointers(addresses: Sequence[Optional[int]]) -> Any:
-    return (ctypes.c_void_p * len(addresses))(*addresses)
+    pointers = (ctypes.c_void_p * len(addresses))()
+    pointers[:] = addresses  # The constructor takes four times as long.
+    return pointers
 
 
 def even_rows(rows: int, ranks: int) -> list[int]:
@@ -343,7 +356,7 @@ class Comm(Closing):
         weight: this rank's weight, such as its number of samples. With weight 0 its arrays may hold anything.
         """
         tensors, arrays = self._lists(tensors, arrays)
-        handles = _pointers([tensor.handle for tensor in tensors])
+        handles = _pointers([tensor._handle.value for tensor in tensors])
         places = [tensor._place(array) for tensor, array in zip(tensors, arrays)]
         data = _pointers([each.address for each in places])
         mine, total = ctypes.byref(_library.Samples(as_weight(weight))), self._room_for_total()
@@ -376,6 +389,14 @@ class Comm(Closing):
         codec: compresses a sum or mean of floats, without error feedback. "" is the communicator's codec. Without a
         codec the result is exact.
         """
+        is_plain = out is None and codec is None and self._blocking_call is contextlib.nullcontext
+        if is_plain and type(op) is str and op in _OPS and (address := address_in_numpy(array)) is not None:
+            dtype = DTYPES.get(type_name(array.dtype))
+            if dtype is not None:  # Each further function of Python would add a tenth to a small call.
+                status = library.goss_comm_allreduce(self._handle, address, address, array.size, dtype, _OPS[op], None)
+                if status != 0 or interruptions:
+                    self._check(status)
+                return array
         target = array if out is None else out
         source, result = self._pair(array, target)
         with self._blocking_call("comm.allreduce()"):
@@ -423,14 +444,13 @@ class Comm(Closing):
 
     def allgather(self, data: Any) -> list[bytes]:
         """Returns the bytes of all ranks, by rank. `data` is any buffer, and its size may differ between ranks."""
-        mine = memoryview(data).tobytes()
+        mine, own = as_bytes(data), self._rank_between_steps
         sizes = (ctypes.c_size_t * self.size)()
         with self._blocking_call("comm.allgather()"):
             self._check(library.goss_comm_allgather(self._handle, None, len(mine), None, _SIZES_FIRST, sizes))
-            gathered = ctypes.create_string_buffer(sum(sizes))
-            self._check(library.goss_comm_allgather(self._handle, mine, len(mine), gathered, len(gathered), None))
-        ends = itertools.accumulate(sizes)
-        return [memoryview(gathered)[end - size : end].tobytes() for size, end in zip(sizes, ends)]
+            parts = [mine if rank == own else bytes_room(size) for rank, size in enumerate(sizes)]
+            self._check(library.goss_comm_allgather_parts(self._handle, (ctypes.c_char_p * len(parts))(*parts), sizes))
+        return parts
 
     def zeros(self, shape: int | Sequence[int], dtype: str = "float32") -> Any:
         """Returns a NumPy array in shared memory, which the ranks of a host all-reduce without copies.
@@ -633,7 +653,8 @@ class Comm(Closing):
         """After `NUMERIC`, too, an array may have changed."""
         if status in (0, Status.NUMERIC):
             for place in places:
-                place.write_back()
+                if place.export is not None:
+                    place.write_back()
         self._check(status)
 
     def _check(self, status: int) -> None:
@@ -660,7 +681,6 @@ class Tensor(Closing):
         self.dtype = form.dtype
         self._comm = comm
         self._form = form
-        self._typestr = {"float32": "<f4", "float64": "<f8", "float16": "<f2"}.get(form.dtype)
         self._handle = ctypes.c_void_p()
 
     @property
@@ -774,7 +794,7 @@ class Tensor(Closing):
 
     def save(self) -> bytes:
         """Returns what the codec remembers, for a checkpoint. Each rank has its own state."""
-        return self._save(bytes)
+        return self._save(bytes_room)
 
     def load(self, state: Any) -> None:
         """Restores what `save` has returned for the same name, type and shape. Takes an array of those bytes, too."""
@@ -821,25 +841,11 @@ class Tensor(Closing):
         self._comm._check(library.goss_tensor_set_residual(self._handle, zeros))
 
     def _call(self, function: Callable[..., int], array: Any, *arguments: Any) -> None:
-        address = self._address_in_numpy(array) if self._comm._in_step is None else None
-        if address is not None:
+        address = address_in_numpy(array) if self._comm._in_step is None else None
+        if address is not None and array.shape == self.shape and type_name(array.dtype) == self.dtype:
             return self._comm._check(function(self._handle, address, *arguments))
         place = self._place(array)
         return self._comm._end_call(function(self._handle, place.address, *arguments), place)
-
-    def _address_in_numpy(self, array: Any) -> Optional[int]:
-        """A short way for NumPy's own arrays, since a call takes microseconds."""
-        description = getattr(array, "__array_interface__", None) if type(array).__name__ == "ndarray" else None
-        if (
-            description is not None
-            and description["typestr"] == self._typestr
-            and description["shape"] == self.shape
-            and description.get("strides") is None
-        ):
-            address, read_only = description["data"]
-            if not read_only:
-                return address
-        return None
 
     def _place(self, array: Any) -> View:
         place = view(array)

@@ -11,7 +11,7 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple, NoReturn, Optional
 
@@ -22,9 +22,9 @@ from .exits import has_failed, watch_exits
 from .library import library
 from .models import Model, model_like
 from .requests import Request
-from .rows import Field, HostArray, bytes_at
+from .rows import Field, HostArray, address_of_array, bytes_at
 from .signals import heed_ctrl_c
-from .states import Room, StateDict, memory, numpy_room, pointer, saved_by
+from .states import Room, StateDict, bytes_room, memory, numpy_room, pointer, saved_by
 
 if TYPE_CHECKING:
     from .communicator import Comm
@@ -33,6 +33,16 @@ _KEEPS = {"uniform": 0, "newest": 1, "until_taken": 2}  # goss_keep
 _WHEN_FULL = {"wait": 0, "drop": 1}  # goss_when_full
 _INFO_BYTES = ctypes.sizeof(_library.PoolInfo)
 _IN_THIS_PROCESS = "give a DataLoader num_workers=0, or draw in a thread (docs/pool.md)"
+
+_process = os.getpid()  # Asking the system would take as long as a small call.
+
+
+def _note_fork() -> None:
+    global _process
+    _process = os.getpid()
+
+
+os.register_at_fork(after_in_child=_note_fork)
 
 
 def _count(name: str, value: int, unit: str = "rows") -> int:
@@ -102,7 +112,7 @@ class Pool(Closing):
             watch_exits()  # Closing a stream waits for the other ranks.
 
     def _prepare(self, row: Sequence[Any], keep: str, how: Streaming) -> _library.PoolOptions:
-        self._handle, self._process = ctypes.c_void_p(), os.getpid()
+        self._handle, self._process = ctypes.c_void_p(), _process
         self._calls: list[None] = []  # It has an entry for each call under way, for which close() waits.
         self._taking = threading.Lock()
         self._fields = [Field(each) for each in row]
@@ -138,6 +148,8 @@ class Pool(Closing):
         if self._varies:
             parts = [field.of_one(array) for field, array in zip(self._fields, arrays)]
             return self._add_arrays(parts, [part.length for field, part in zip(self._fields, parts) if field.varies], 1)
+        if len(arrays) == 1 and (address := self._fields[0].address_of_rows(arrays[0])) is not None:
+            return self._call(library.goss_pool_add, address, len(arrays[0]))
         parts = [field.of_rows(array) for field, array in zip(self._fields, arrays)]
         count = parts[0].length
         if len(parts) == 1:
@@ -193,7 +205,7 @@ class Pool(Closing):
         if self._varies:
             return [self._read_row(library.goss_pool_draw_row)[0] for _ in range(_count("count", count))]
         rows = numpy.empty((_count("count", count), self._row_bytes), numpy.uint8)
-        self._call(library.goss_pool_draw, rows.ctypes.data, len(rows))
+        self._call(library.goss_pool_draw, address_of_array(rows), len(rows))
         return self._arrays_of(rows)
 
     def take(self, count: Optional[int] = None) -> tuple[Any, Any]:
@@ -210,27 +222,29 @@ class Pool(Closing):
             return [row for row, _ in found], numpy.array([rank for _, rank in found], numpy.intc)
         most = min(most, len(self))
         rows, ranks = numpy.empty((most, self._row_bytes), numpy.uint8), numpy.empty(most, numpy.intc)
-        self._call(library.goss_pool_take, rows.ctypes.data, most, ranks.ctypes.data, ctypes.byref(taken))
+        self._call(library.goss_pool_take, address_of_array(rows), most, address_of_array(ranks), ctypes.byref(taken))
         return self._arrays_of(rows[: taken.value]), ranks[: taken.value]
 
     def _arrays_of(self, rows: Any) -> Any:
+        if len(self._fields) == 1:
+            return self._fields[0].array_of(rows)
         spans = zip(self._fields, self._ends, self._ends[1:])
-        arrays = tuple(field.array_of(rows[:, first:end]) for field, first, end in spans)
-        return arrays if len(arrays) > 1 else arrays[0]
+        return tuple(field.array_of(rows[:, first:end]) for field, first, end in spans)
 
     def _read_row(self, read: Callable[..., int]) -> tuple[Any, int]:
         """Returns the arrays of a row that varies, and its giver's rank."""
-        with self._row(read) as row:
-            arrays = tuple(map(Field.copy_of_one, self._fields, row.arrays, row.extents))
-            return arrays if len(arrays) > 1 else arrays[0], row.rank
+        return self._with_row(read, self._copy_of_row)
 
-    @contextlib.contextmanager
-    def _row(self, read: Callable[..., int]) -> Iterator[_library.Row]:
+    def _copy_of_row(self, row: _library.Row) -> tuple[Any, int]:
+        arrays = tuple(map(Field.copy_of_one, self._fields, row.arrays, row.extents))
+        return arrays if len(arrays) > 1 else arrays[0], row.rank
+
+    def _with_row(self, read: Callable[..., int], use: Callable[[_library.Row], Any]) -> Any:
         row = _library.Row()
         self._calls.append(None)  # The row must be freed before the pool.
         try:
             self._call(read, ctypes.byref(row))
-            yield row
+            return use(row)
         finally:
             library.goss_row_free(ctypes.byref(row))
             self._calls.pop()
@@ -263,8 +277,10 @@ class Pool(Closing):
         """Returns the newest model, or None if no model has arrived since the last call. Never waits. An array comes as
         a new array. If the pool's `model=` is a module, the call loads the model into it, and returns that module."""
         model = self._own_model()
-        with self._row(library.goss_pool_fetch_row) as row:
-            return model.unpack(row.arrays[0], row.extents[0]) if row.arrays[0] else None
+        return self._with_row(
+            library.goss_pool_fetch_row,
+            lambda row: model.unpack(row.arrays[0], row.extents[0]) if row.arrays[0] else None,
+        )
 
     def __exit__(
         self, kind: Optional[type[BaseException]], error: Optional[BaseException], trace: Optional[TracebackType]
@@ -285,7 +301,7 @@ class Pool(Closing):
 
     def save(self) -> bytes:
         """Returns this rank's state. All ranks must save after the same deal, unless the pool is a stream."""
-        return self._save(bytes)
+        return self._save(bytes_room)
 
     def load(self, *states: bytes) -> None:
         """Replaces the rows by saved rows. All ranks call this, and each saved state must go to exactly one rank. On
@@ -319,7 +335,7 @@ class Pool(Closing):
 
     def close(self) -> None:
         """Waits for the deals, or finishes the stream, and frees the rows."""
-        if os.getpid() != self._process:
+        if self._process != _process:
             return
         handle, self._handle = self._handle, ctypes.c_void_p()
         while self._calls:
@@ -343,7 +359,7 @@ class Pool(Closing):
 
     def _run(self, function: Callable[..., int], *arguments: Any) -> int:
         """A call counts itself before it reads the handle, and close() clears the handle before it counts the calls."""
-        if os.getpid() != self._process:
+        if self._process != _process:
             refuse(f"this process was forked, and cannot use its parent's pool: {_IN_THIS_PROCESS}")
         self._calls.append(None)
         try:

@@ -6,7 +6,7 @@ import ctypes
 import math
 from typing import Any, Optional
 
-from .arrays import _is_of_torch
+from .arrays import _is_of_torch, address_in_numpy, type_name
 from .errors import kind_of, refuse
 
 #: The library knows these types, and so can find their arrays in a row.
@@ -30,7 +30,8 @@ def _as_array(values: Any) -> Any:
     if type(values) is numpy.ndarray and not values.dtype.hasobject:
         return values
     if _is_of_torch(values):
-        return values.detach().resolve_conj().resolve_neg()
+        is_plain = not (values.requires_grad or values.is_conj() or values.is_neg())
+        return values if is_plain else values.detach().resolve_conj().resolve_neg()
     if hasattr(values, "mask") and hasattr(values, "filled"):
         refuse("a masked array has no bytes for its masked values: pass array.filled(0)")
     array = numpy.asarray(values)
@@ -39,12 +40,8 @@ def _as_array(values: Any) -> Any:
     return array
 
 
-def _name(dtype: object) -> str:
-    return str(dtype).removeprefix("torch.")
-
-
 def _words(dtype: object, shape: tuple[object, ...]) -> str:
-    return f"{_name(dtype)} [{', '.join(map(str, shape))}]"
+    return f"{type_name(dtype)} [{', '.join(map(str, shape))}]"
 
 
 class HostArray:
@@ -58,8 +55,13 @@ class HostArray:
             self.address: int = self._owner.data_ptr()
         else:
             self._owner = array if array.flags.c_contiguous else array.copy()
-            self.address = self._owner.ctypes.data
-        self.length: int = len(array) if array.ndim > 0 else 1
+            self.address = address_of_array(self._owner)
+        self.length: int = array.shape[0] if array.ndim > 0 else 1
+
+
+def address_of_array(array: Any) -> int:
+    """Of a contiguous array of NumPy's."""
+    return address_in_numpy(array) or array.ctypes.data
 
 
 def bytes_at(address: Optional[int], size: int) -> Any:
@@ -80,13 +82,19 @@ class Field:
         self._device = array.device if _is_of_torch(array) else None
         self._dtype, self._shape = array.dtype, tuple(array.shape[self.varies :])
         self.words = _words(self._dtype, ("*", *self._shape) if self.varies else self._shape)
-        self.is_known = _name(self._dtype) in _KNOWN_TYPES
+        self.is_known = type_name(self._dtype) in _KNOWN_TYPES
         #: Of the array or, if that varies, of each index of its first dimension.
         self.bytes: int = math.prod(self._shape) * (array.element_size() if _is_of_torch(array) else array.itemsize)
 
     def _fits(self, array: Any, first: int) -> bool:
-        has_type = array.dtype is self._dtype or _name(array.dtype) == _name(self._dtype)
+        has_type = array.dtype is self._dtype or type_name(array.dtype) == type_name(self._dtype)
         return has_type and array.ndim >= first and tuple(array.shape[first:]) == self._shape
+
+    def address_of_rows(self, rows: Any) -> Optional[int]:
+        """The short way of `of_rows`. Returns None unless the rows fit, and lie one after the other in NumPy."""
+        address = address_in_numpy(rows)
+        fits = address is not None and rows.dtype is self._dtype and rows.ndim > 0 and rows.shape[1:] == self._shape
+        return address if fits else None
 
     def of_rows(self, rows: Any) -> HostArray:
         array = _as_array(rows)
@@ -106,17 +114,20 @@ class Field:
         """Makes an array of a NumPy matrix with the bytes of each row, which it may take over."""
         import numpy
 
-        flat, shape = numpy.ascontiguousarray(rows).reshape(-1), (len(rows), *self._shape)
+        values, shape = numpy.ascontiguousarray(rows), (len(rows), *self._shape)
         if self._device is None:
-            return numpy.ndarray(shape, self._dtype, flat)
+            return numpy.ndarray(shape, self._dtype, values)
         import torch
 
-        if flat.size == 0:
+        if values.size == 0:
             return torch.empty(shape, dtype=self._dtype, device=self._device)
-        return torch.from_numpy(flat).view(self._dtype).view(shape).to(self._device)
+        return torch.from_numpy(values.reshape(-1)).view(self._dtype).view(shape).to(self._device)
 
     def copy_of_one(self, address: Optional[int], extent: int = 1) -> Any:
         """Copies one array out of the library's memory. `extent` counts only if the array varies."""
-        count = extent if self.varies else 1
-        array = self.array_of(bytes_at(address, count * self.bytes).reshape(count, self.bytes).copy())
+        import numpy
+
+        rows = numpy.empty((extent if self.varies else 1, self.bytes), numpy.uint8)
+        ctypes.memmove(address_of_array(rows), address or 0, rows.size)
+        array = self.array_of(rows)
         return array if self.varies else array[0, ...]

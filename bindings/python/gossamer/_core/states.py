@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import json
+import mmap
 import sys
 from collections.abc import Mapping
 from typing import Any, Callable
@@ -18,9 +19,43 @@ Room = Callable[[int], Any]
 #: In a `state_dict`, stands for a tensor that has no state.
 NO_STATE = b"none"
 
+_HUGE_PAGE_BYTES = 2 << 20
+_madvise = ctypes.CDLL(None).madvise
+_madvise.argtypes = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int
+
 
 def is_state(saved: Any) -> bool:
     return len(saved) > len(NO_STATE)
+
+
+def ask_for_huge_pages(address: int, size: int) -> None:
+    """For large new memory, as NumPy does: the faults of small pages take longer than filling the memory."""
+    if size >= 2 * _HUGE_PAGE_BYTES and hasattr(mmap, "MADV_HUGEPAGE"):
+        before = -address % _HUGE_PAGE_BYTES
+        _madvise(address + before, size - before, mmap.MADV_HUGEPAGE)  # Without such pages this does nothing.
+
+
+def bytes_room(size: int) -> bytes:
+    """The library may fill these bytes as long as the program has not seen them."""
+    room = bytes(size)
+    ask_for_huge_pages(address_of(room), size)
+    return room
+
+
+def address_of(data: bytes) -> int:
+    return ctypes.c_void_p.from_buffer(ctypes.c_char_p(data)).value or 0
+
+
+def as_bytes(data: Any) -> bytes:
+    """The bytes of any buffer. Those of a `bytes` object are not copied."""
+    if type(data) is bytes:
+        return data
+    source = memoryview(data)
+    if source.nbytes < 2 * _HUGE_PAGE_BYTES or not source.c_contiguous:
+        return source.tobytes()
+    copy = bytes_room(source.nbytes)
+    memory((ctypes.c_char * len(copy)).from_address(address_of(copy)))[:] = source.cast("B")
+    return copy
 
 
 def numpy_room(size: int) -> Any:

@@ -7,9 +7,7 @@ it has no hook. So the default planner gets a first step, which touches nothing 
 
 from __future__ import annotations
 
-import ctypes
 import functools
-import mmap
 import sys
 import weakref
 from collections.abc import Iterator
@@ -17,21 +15,15 @@ from typing import Any
 
 import torch
 
+from .._core.states import ask_for_huge_pages
 from .._training import migrate
-
-_HUGE_PAGE_BYTES = 2 << 20
-_madvise = ctypes.CDLL(None).madvise
-_madvise.argtypes = ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int
 
 _marked: weakref.WeakValueDictionary[int, torch.Tensor] = weakref.WeakValueDictionary()  # by their ids
 
 
 def tensor_room(size: int) -> torch.Tensor:
-    """Asks for huge pages, as NumPy does: the faults of small pages take longer than writing the state."""
     tensor = torch.empty(size, dtype=torch.uint8, device="cpu")
-    if size >= 2 * _HUGE_PAGE_BYTES and hasattr(mmap, "MADV_HUGEPAGE"):
-        before = -tensor.data_ptr() % _HUGE_PAGE_BYTES
-        _madvise(tensor.data_ptr() + before, size - before, mmap.MADV_HUGEPAGE)  # Without such pages this does nothing.
+    ask_for_huge_pages(tensor.data_ptr(), size)
     return marked(tensor)
 
 

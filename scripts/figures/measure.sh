@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # scripts/figures/measure.sh [PART…]
 # Measures the release build, and writes the tables into docs/measurements.md. Needs root, and an idle machine.
-# Without a PART it measures these, in about twenty minutes:
+# Without a PART it measures these, in about 25 minutes:
 #   machine      the processor and the versions
 #   rates        codecs on links of several rates, beside the fastest tuned MPI, `gossamer simulate` and `gossamer advise`
 #   local        two ranks of one host, beside Open MPI, UCC, MVAPICH, Intel MPI and oneCCL
@@ -26,6 +26,7 @@
 #   late         outer steps that run in the background
 #   straggler    gossip beside a slow rank
 #   scale        codecs on 64 simulated hosts
+#   interfaces   the calls of every interface, beside a floor or a peer
 # These parts take from minutes to hours, and run only if they are named:
 #   topologies   topologies on up to 4,096 simulated hosts
 #   gradients    three models under codecs
@@ -51,7 +52,7 @@
 source "$(dirname "${BASH_SOURCE[0]}")/../environments.sh"
 
 usual=(machine rates local loopback backend alloc hosts calls encryption priorities small deal stream study own ddp far
-  threads memory footprint exchange late straggler scale)
+  threads memory footprint exchange late straggler scale interfaces)
 long=(topologies gradients outer real ranks periods pool ratios comparison sums gossip race stalls picture gpu unequal
   churn simulator homes)
 case ${1:-} in --help|-h) usage; exit ;; esac
@@ -113,6 +114,7 @@ for part in "$@"; do
     stream) write stream "$figures/stream_speed.sh" ;;
     study) write study "$root/scripts/labs/study.sh" --measure ;;
     exchange) write exchange "$figures/outer_exchange.sh" ;;
+    interfaces) write interfaces "$figures/interfaces.sh" ;;
     scale) "$figures/scale_tables.sh" codecs ;;
     topologies) "$figures/scale_tables.sh" topologies ;;
     gradients) build release; torch_python tests/convergence/compare.py --gradients ;;

@@ -128,7 +128,7 @@ module gossamer
   end type
   ! The last address that is_freed has found, until goss_array meets an array there. The memory may get another owner.
   integer(c_intptr_t), volatile :: known_to_be_freed = 0
-  ! How often the memory at some addresses has been in a call. Threads that race here only change when is_freed looks.
+  ! How often some lists have been in a call, by a hash of their memory. Threads that race here only shift the looks.
   integer(c_intptr_t), volatile :: counted_memory(0:250) = 0, calls_of_memory(0:250) = 0
   type, bind(c) :: c_array
     type(c_ptr) :: data

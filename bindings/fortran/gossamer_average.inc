@@ -37,7 +37,7 @@
     type(goss_array), intent(in) :: arrays(:)
     type(c_ptr), allocatable :: addresses(:) ! An automatic array might take the memory that is_freed looks for.
     character(200) :: words
-    integer :: i
+    integer :: i, flawed
     status = GOSS_OK
     if (size(arrays) /= size(tensors)) then
       write (words, "(a, i0, a, i0, a)") "the list has ", size(arrays), " arrays for ", size(tensors), &
@@ -48,9 +48,13 @@
       status = refuse(words)
       return
     end if
+    flawed = first_flawed(arrays)
     do i = 1, size(tensors)
-      if (fits(arrays(i), tensors(i))) cycle
-      words = misfit(arrays(i), tensors(i))
+      if (i /= flawed) then
+        if (fits(arrays(i), tensors(i))) cycle
+      end if
+      words = misfit(arrays(i), tensors(i), i == flawed)
+      if (words == "" .and. i == flawed) flawed = i + first_flawed(arrays(i + 1:)) ! The tensor has no elements.
       if (words == "") cycle
       allocate (addresses(size(tensors)))
       addresses(:) = addresses_of(arrays)
@@ -69,21 +73,21 @@
     fits = array%exists .and. array%contiguous .and. array%count > 0
     if (fits) fits = array%count == c_tensor_count(tensor)
     if (fits) fits = array%dtype == c_tensor_dtype(tensor)
-    if (fits) fits = .not. is_freed(array%real_array_with_target_attribute, array%count * value_bytes(array%dtype))
     if (fits) fits = c_tensor_check_shape(tensor, int(array%ndim, c_int), array%dims) == GOSS_OK
   end function
 
   ! Says why an array does not fit a tensor, or returns "". The library itself refuses a tensor that was never created.
-  recursive character(200) function misfit(array, tensor) result(words)
+  recursive character(200) function misfit(array, tensor, is_flawed) result(words)
     type(goss_array), intent(in) :: array
     type(goss_tensor), intent(in) :: tensor
+    logical, intent(in) :: is_flawed
     character(*), parameter :: kinds(GOSS_FLOAT32:GOSS_FLOAT64) = ["real(4)", "real(8)"]
     words = ""
     if (.not. c_associated(tensor%handle)) return
     if (array%count == 0 .and. c_tensor_count(tensor) == 0) return
-    words = flaw_of_kept(array)
-    if (words /= "") return
-    if (array%dtype /= c_tensor_dtype(tensor)) then
+    if (is_flawed) then
+      words = flaw_of_kept(array)
+    else if (array%dtype /= c_tensor_dtype(tensor)) then
       words = "is " // kinds(array%dtype) // ", but its tensor " // trim(dtype_names(c_tensor_dtype(tensor))) // &
               ": list the arrays in the order of their tensors, and register each tensor with the type of its array"
     else if (array%count /= c_tensor_count(tensor)) then

@@ -37,22 +37,44 @@
   ! Says why no call can use an entry, or returns "".
   recursive character(200) function flaw_of(array) result(words)
     type(goss_array), intent(in) :: array
-    words = ""
-    if (.not. array%exists) then
+    if (is_usable(array)) then
+      words = ""
+    else if (.not. array%exists) then
       words = "has no memory: allocate the array, and then pass it to goss_array"
     else if (array%count < 0) then
       words = "is an array(*), which has no size: pass array(:n)"
-    else if (array%count > 0 .and. .not. array%contiguous) then
+    else
       words = "is a section with holes: copy the section into a contiguous array"
     end if
   end function
 
-  ! The same for an entry that the program has made, perhaps long ago.
+  recursive logical function is_usable(array)
+    type(goss_array), intent(in) :: array
+    is_usable = array%exists .and. (array%count == 0 .or. (array%count > 0 .and. array%contiguous))
+  end function
+
+  ! The place of the first entry that no call can use, or 0. The program has made the entries, perhaps long ago.
+  recursive integer function first_flawed(arrays) result(place)
+    type(goss_array), intent(in) :: arrays(:)
+    logical :: looks
+    looks = is_due(arrays)
+    do place = 1, size(arrays)
+      associate (array => arrays(place), memory => arrays(place)%real_array_with_target_attribute)
+        if (.not. is_usable(array)) return
+        if (array%count == 0) cycle
+        if (transfer(memory, known_to_be_freed) == known_to_be_freed) return
+        if (.not. looks) cycle
+        if (is_freed(memory, array%count * value_bytes(array%dtype))) return
+      end associate
+    end do
+    place = 0
+  end function
+
+  ! Says what first_flawed has found.
   recursive character(200) function flaw_of_kept(array) result(words)
     type(goss_array), intent(in) :: array
     words = flaw_of(array)
-    if (words /= "" .or. array%count == 0) return
-    if (is_freed(array%real_array_with_target_attribute, array%count * value_bytes(array%dtype))) words = &
+    if (words == "") words = &
       "has been freed since goss_array made its entry. Even an assignment such as x = matmul(a, b) may move an " // &
       "allocatable array: make the list anew for each call"
   end function
@@ -73,9 +95,7 @@
     integer(c_intptr_t) :: address
     integer :: i, failure
     address = transfer(memory, address)
-    is_freed = address == known_to_be_freed
-    if (is_freed) return
-    if (.not. is_due(address + bytes)) return
+    is_freed = .false.
     if (bytes >= never_mapped) then
       if (.not. is_mapped(address)) is_freed = is_mapped(transfer(c_loc(on_the_stack), address)) ! if Linux tells at all
     end if
@@ -89,11 +109,16 @@
   end function
 
   ! A look at the allocator takes as long as a small call. An array that moves does so in the first steps of a training.
-  ! So the first calls with some memory look, and then ever fewer calls.
-  recursive logical function is_due(memory)
-    integer(c_intptr_t), intent(in) :: memory
+  ! So the first calls with a list look, and then ever fewer calls.
+  recursive logical function is_due(arrays)
+    type(goss_array), intent(in) :: arrays(:)
     integer(c_intptr_t), parameter :: first_calls = 16
-    integer(c_intptr_t) :: place, calls
+    integer(c_intptr_t) :: memory, place, calls
+    integer :: i
+    memory = 0
+    do i = 1, size(arrays)
+      memory = ieor(ishftc(memory, 7), transfer(arrays(i)%real_array_with_target_attribute, memory) + arrays(i)%count)
+    end do
     place = modulo(memory, size(counted_memory, kind=c_intptr_t))
     calls = merge(calls_of_memory(place) + 1, 1_c_intptr_t, counted_memory(place) == memory)
     counted_memory(place) = memory

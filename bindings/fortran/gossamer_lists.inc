@@ -12,17 +12,12 @@
     integer, intent(in), optional :: model
     integer(c_int), intent(out), optional :: status
     integer, intent(in), optional :: exact(:)
-    character(200), allocatable :: flaws(:) ! An automatic array might take the memory that is_freed looks for.
-    character(200) :: flaw
-    integer :: i
-    do i = 1, size(arrays)
-      flaw = flaw_of_kept(arrays(i))
-      if (flaw /= "") exit
-    end do
-    allocate (flaws(size(arrays)))
-    flaws(:) = ""
-    if (i <= size(arrays)) flaws(i) = flaw
-    call report(allreduce_entries(comm, arrays, flaws, size(arrays), op, mine, all, model, exact), status)
+    character(200) :: flaw ! An automatic array here might take the memory that is_freed looks for.
+    integer :: wrong
+    wrong = first_flawed(arrays)
+    flaw = ""
+    if (wrong > 0) flaw = flaw_of_kept(arrays(wrong))
+    call report(allreduce_entries(comm, arrays, wrong, flaw, size(arrays), op, mine, all, model, exact), status)
   end subroutine
 
   recursive subroutine allreduce_from_float32(comm, a1, a2, a3, a4, a5, a6, a7, a8, a9, a10, a11, a12, a13, a14, &
@@ -39,34 +34,36 @@
 
   ! Puts an argument at its place in the call, after the place `last`. An array that is not allocated keeps its place,
   ! or the ranks could average different arrays with each other.
-  recursive subroutine put(data, place, arrays, flaws, last)
+  recursive subroutine put(data, place, arrays, last, wrong, flaw)
     type(*), target :: data(..)
     integer, intent(in) :: place
     type(goss_array), intent(inout) :: arrays(:)
-    character(*), intent(inout) :: flaws(:)
-    integer, intent(inout) :: last
+    integer, intent(inout) :: last, wrong ! the place of the first array with a flaw, or 0
+    character(*), intent(inout) :: flaw
     character(10) :: name
     if (.not. c_associated(c_loc(data))) return ! gfortran takes an array that is not allocated for present.
     arrays(last + 1:place) = goss_array()
-    flaws(last + 1:place) = ""
     last = place
     name = type_of(describe(data))
     arrays(place) = entry_of(data, merge(GOSS_FLOAT64, GOSS_FLOAT32, name == "real(8)"))
     arrays(place)%count = count_of(data)
-    flaws(place) = flaw_of(arrays(place))
-    if (name(:4) /= "real") flaws(place) = "is neither real(4) nor real(8): pass only such arrays, and write op=, " // &
-                                           "mine=, all=, model=, status= and exact= before the other arguments"
+    if (wrong > 0 .or. (name(:4) == "real" .and. is_usable(arrays(place)))) return
+    wrong = place
+    flaw = flaw_of(arrays(place))
+    if (name(:4) /= "real") flaw = "is neither real(4) nor real(8): pass only such arrays, and write op=, " // &
+                                   "mine=, all=, model=, status= and exact= before the other arguments"
   end subroutine
 
-  ! An entry without memory and without a flaw is absent.
+  ! `wrong` is the place of the first entry with a flaw, or 0. Any other entry without memory is absent.
   !
   ! The other ranks must not wait for a rank whose list has a flaw, so that rank still makes the call, with NULL for its
   ! arrays. That call fails on all ranks, and changes nothing.
-  recursive integer(c_int) function allreduce_entries(comm, arrays, flaws, places, op, mine, all, model, exact) &
+  recursive integer(c_int) function allreduce_entries(comm, arrays, wrong, flaw, places, op, mine, all, model, exact) &
     result(status)
     type(goss_comm), intent(in) :: comm
     type(goss_array), intent(in) :: arrays(:)
-    character(*), intent(in) :: flaws(:)
+    integer, intent(in) :: wrong
+    character(*), intent(in) :: flaw
     integer, intent(in) :: places ! that `exact` may name, since the last arguments may not be allocated
     integer(c_int), intent(in), optional :: op
     type(goss_samples), intent(in), optional :: mine
@@ -75,7 +72,7 @@
     type(c_array) :: entries(size(arrays))
     character(200) :: words
     integer(c_int) :: chosen
-    integer :: i, wrong
+    integer :: i
     interface
       integer(c_int) function c_allreduce_arrays(comm, model, count, arrays, op, mine, all) &
         bind(c, name="goss_allreduce_arrays")
@@ -90,9 +87,7 @@
     chosen = GOSS_MEAN
     if (present(op)) chosen = op
     call make_entries(arrays, exact, entries)
-    wrong = 0
-    do i = size(arrays), 1, -1
-      if (flaws(i) /= "") wrong = i
+    do i = 1, size(arrays)
       if (.not. arrays(i)%exists .and. wrong /= i) entries(i)%mode = GOSS_ARRAY_ABSENT
     end do
     words = flaw_of_exact(exact, places)
@@ -100,7 +95,7 @@
     status = c_allreduce_arrays(comm, number_of(model), size(entries, kind=c_int), entries, chosen, mine, all)
     if (status /= GOSS_OK) call name_places_in_error(pack([(i, i=1, size(arrays))], entries%mode /= GOSS_ARRAY_ABSENT))
     if (words /= "") status = refuse(words)
-    if (wrong > 0) status = refuse_entry(wrong, flaws(wrong))
+    if (wrong > 0) status = refuse_entry(wrong, flaw)
   end function
 
   recursive integer(c_int) function goss_tensors_of_arrays(comm, arrays, tensors, model, exact) result(status)

@@ -357,8 +357,7 @@ class Comm(Closing):
         """
         tensors, arrays = self._lists(tensors, arrays)
         handles = _pointers([tensor._handle.value for tensor in tensors])
-        places = [tensor._place(array) for tensor, array in zip(tensors, arrays)]
-        data = _pointers([each.address for each in places])
+        data, places = self._places(tensors, arrays)
         mine, total = ctypes.byref(_library.Samples(as_weight(weight))), self._room_for_total()
         with self._blocking_call("comm.average()"):
             self._end_call(library.goss_average(len(tensors), handles, data, mine, ctypes.byref(total)), *places)
@@ -368,8 +367,8 @@ class Comm(Closing):
         """Starts `average`, and returns a `Request`. The request's `wait` returns the sum of the weights. Within a
         step, that sum is final if `wait` is called after `step_end`."""
         tensors, arrays = self._lists(tensors, arrays)
-        places = [tensor._place(array) for tensor, array in zip(tensors, arrays)]
-        handles, data = _pointers([tensor.handle for tensor in tensors]), _pointers([each.address for each in places])
+        handles = _pointers([tensor._handle.value for tensor in tensors])
+        data, places = self._places(tensors, arrays)
         mine, total = ctypes.byref(_library.Samples(as_weight(weight))), self._room_for_total()
         request = AverageRequest(self, total, *tensors)
         request._export, request._places = arrays, places
@@ -620,6 +619,14 @@ class Comm(Closing):
             refuse(f"there are {len(tensors)} tensors and {len(arrays)} arrays: pass one array for each tensor")
         return tensors, arrays
 
+    def _places(self, tensors: Sequence[Tensor], arrays: Sequence[Any]) -> tuple[Any, list[View]]:
+        """Returns the arrays' addresses for C, and the views that must outlive the call."""
+        addresses, places = list(map(Tensor._address_in_numpy, tensors, arrays)), []
+        for number in [number for number, address in enumerate(addresses) if address is None]:
+            places.append(tensors[number]._place(arrays[number]))
+            addresses[number] = places[-1].address
+        return _pointers(addresses), places
+
     def _room_for_total(self) -> _library.Samples:
         """The library writes the sum of the weights there, and may do so again when the step ends."""
         room = _library.Samples()
@@ -841,11 +848,17 @@ class Tensor(Closing):
         self._comm._check(library.goss_tensor_set_residual(self._handle, zeros))
 
     def _call(self, function: Callable[..., int], array: Any, *arguments: Any) -> None:
-        address = address_in_numpy(array) if self._comm._in_step is None else None
-        if address is not None and array.shape == self.shape and type_name(array.dtype) == self.dtype:
+        address = self._address_in_numpy(array)
+        if address is not None:
             return self._comm._check(function(self._handle, address, *arguments))
         place = self._place(array)
         return self._comm._end_call(function(self._handle, place.address, *arguments), place)
+
+    def _address_in_numpy(self, array: Any) -> Optional[int]:
+        """The short way of `_place`. Returns None unless the array is NumPy's own, and just like the tensor."""
+        address = address_in_numpy(array) if self._comm._in_step is None else None
+        fits = address is not None and array.shape == self.shape and type_name(array.dtype) == self.dtype
+        return address if fits else None
 
     def _place(self, array: Any) -> View:
         place = view(array)

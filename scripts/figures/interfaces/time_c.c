@@ -28,7 +28,9 @@ static goss_comm* comm_with(const char* config) {
   return comm;
 }
 
-static float value_at(size_t index, int of_rank) { return (float)(index % 16) / 16 + (float)of_rank; }
+static float value_at(size_t index, int of_rank) {
+  return (float)(index % 16) / 16 + (float)of_rank;
+}
 
 static float* fill(float* values, size_t count) {
   expect(values != NULL, "out of memory");
@@ -36,7 +38,9 @@ static float* fill(float* values, size_t count) {
   return values;
 }
 
-static float* new_values(size_t count) { return fill(malloc(count * sizeof(float)), count); }
+static float* new_values(size_t count) {
+  return fill(malloc(count * sizeof(float)), count);
+}
 
 /* ---- Timing ---- */
 
@@ -110,7 +114,8 @@ static void average_list(void* context) {
 static void average_packed(void* context) {
   const List* list = context;
   const size_t bytes = list->length * sizeof(float);
-  const goss_array one = {.data = list->packed, .dtype = GOSS_FLOAT32, .rows = 1, .columns = list->count * list->length};
+  const goss_array one = {
+      .data = list->packed, .dtype = GOSS_FLOAT32, .rows = 1, .columns = list->count * list->length};
   for (int i = 0; i < list->count; ++i) memcpy(list->packed + i * list->length, list->arrays[i].data, bytes);
   check(goss_allreduce_arrays(list->comm, 0, 1, &one, GOSS_MEAN, NULL, NULL));
   for (int i = 0; i < list->count; ++i) memcpy(list->arrays[i].data, list->packed + i * list->length, bytes);
@@ -234,6 +239,7 @@ int main(int argc, char** argv) {
   time_gather("C: all-gather, 1 KiB", 256, 100);
   time_deal();
   time_list("C: 1,000 arrays of 100", "log=error", 100, 0);
-  time_list("C: 1,000 arrays of 2,000, `int8`", "transport=tcp node=off interface=lo log=error codec=int8", 2000, 0.05F);
+  time_list("C: 1,000 arrays of 2,000, `int8`", "transport=tcp node=off interface=lo log=error codec=int8", 2000,
+            0.05F);
   return MPI_Finalize();
 }

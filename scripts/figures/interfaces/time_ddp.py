@@ -60,7 +60,8 @@ def time_backend(rank: Rank) -> None:
     gloo = dist.new_group(backend="gloo")
     for size, count, calls in ("32 B", 8, 30), ("32 MiB", 1 << 23, 1):
         values = torch.zeros(count)
-        ours, peer = Work(lambda: dist.all_reduce(values), calls), Work(lambda: dist.all_reduce(values, group=gloo), calls)
+        ours = Work(lambda: dist.all_reduce(values), calls)
+        peer = Work(lambda: dist.all_reduce(values, group=gloo), calls)
         rank.print_row(f"backend: `all_reduce`, {size}", "Gloo", *rank.processor_seconds(ours, peer))
         dist.all_reduce(values.fill_(1 + rank.number))
         assert (values == 3).all()

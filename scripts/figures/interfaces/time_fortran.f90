@@ -50,7 +50,8 @@ contains
       seconds(turn, 1) = seconds_of_a_call(ours, calls)
       seconds(turn, 2) = seconds_of_a_call(theirs, calls)
     end do
-    if (rank == 0) print "(a, 2(a, es10.4), 2a)", name, tab, median(seconds(1:, 1)), tab, median(seconds(1:, 2)), tab, floor
+    if (rank /= 0) return
+    print "(a, 2(a, es10.4), 2a)", name, tab, median(seconds(1:, 1)), tab, median(seconds(1:, 2)), tab, floor
   end subroutine
 
   subroutine largest_loss()

@@ -174,7 +174,7 @@ class Gradients(Tensors):
 
     def _on_gradient(self, parameter: Any) -> None:
         self._are_averaged = False
-        if any(parameter in other._hooked for other in _instances if other is not self):
+        if len(_instances) > 1 and any(parameter in other._hooked for other in _instances if other is not self):
             return  # the gradient may be meant for the other optimiser: each sends it in its own step
         if parameter in self._sent:
             raise AssertionError(
@@ -183,6 +183,8 @@ class Gradients(Tensors):
                 "whose step may be skipped, as by GradScaler"
             )
         self._passes_made[parameter] += 1
+        if parameter.numel() < SMALL:
+            return
         can_leave = self._fits(self._names[parameter], _form_of(parameter))
         stays_sparse = parameter.grad.is_sparse and not self._settings.makes_dense
         if can_leave and not stays_sparse and self._passes_made[parameter] == self._settings.passes:

@@ -10,9 +10,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Callable, NamedTuple, Optional, Union
 
 import keras
+import numpy
 
 from .._checks.call_order import RollCall, settle, watch_own_calls
-from .._checks.replicas import checksums_of
+from .._checks.replicas import checksums_of, torch_checksums
 from .._core.communicator import Comm
 from .._core.config import with_defaults
 from .._core.errors import refuse
@@ -184,8 +185,10 @@ class State(Tensors):
         if key not in self._calls:
             self._calls[key] = self._register([variables[i] for i in present], list(arrays.values()))
         call = self._calls[key]
-        has_checksums = keras.backend.backend() != "torch" or next(call.steps) % _EVERY_EAGER_STEPS == 0
-        parts = [_checksums_of(values[i]) for i in present] if has_checksums else [_flat([0.0] * 2 * len(present))]
+        if keras.backend.backend() == "torch":
+            parts = [_eager_checksums_of([values[i] for i in present], next(call.steps))]
+        else:
+            parts = [_checksums_of(values[i]) for i in present]
         report = keras.ops.concatenate(parts + [_flat(arrays[i]) for i in maxima])
         *means, report = _call(call.means, [*(arrays[i] for i in summed), report])
         for i, mean in zip(summed, means):
@@ -242,6 +245,9 @@ def _dense(gradient: Any, variable: Any) -> Any:
     """A missing gradient is zeros, since other ranks may have one."""
     if gradient is None:
         return keras.ops.zeros(tuple(variable.shape), keras.backend.standardize_dtype(variable.dtype))
+    is_of_torch = keras.backend.backend() == "torch" and keras.ops.is_tensor(gradient)
+    if is_of_torch and not gradient.is_sparse and gradient.shape == tuple(variable.shape):
+        return gradient  # No compiler removes the operations below, which take longer than a small gradient's exchange.
     return keras.ops.reshape(keras.ops.convert_to_tensor(gradient, sparse=False), tuple(variable.shape))
 
 
@@ -252,6 +258,14 @@ def _flat(array: Any) -> Any:
 def _checksums_of(value: Any) -> Any:
     weights = keras.ops.cast(keras.ops.stop_gradient(keras.ops.convert_to_tensor(value)), "float32")
     return keras.ops.stack(checksums_of(weights, keras.ops, functools.partial(keras.ops.arange, dtype="float32")))
+
+
+def _eager_checksums_of(values: Sequence[Any], step: int) -> Any:
+    """Under PyTorch. They are zeros in the steps that compare no weights."""
+    checksums = numpy.zeros(2 * len(values), "float32")
+    if step % _EVERY_EAGER_STEPS == 0:
+        checksums[:] = torch_checksums([keras.ops.convert_to_tensor(each) for each in values])
+    return keras.ops.convert_to_tensor(checksums)
 
 
 def _call(means: Means, arrays: Sequence[Any]) -> list[Any]:

@@ -237,6 +237,7 @@ static void refused_calls(goss_comm* comm) {
   REFUSED(goss_broadcast(exact, data, -1)), SAYS("-1");
   REFUSED(goss_broadcast(exact, data, size));
   REFUSED(goss_barrier(NULL));
+  REFUSED(goss_comm_allgather_parts(NULL, NULL, NULL));
   REFUSED(goss_alloc(NULL, 1, &memory));
   REFUSED(goss_free(NULL, NULL));
   REFUSED(goss_wait(NULL));

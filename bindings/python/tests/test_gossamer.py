@@ -108,8 +108,8 @@ class Bytes(unittest.TestCase):
         given = [values.copy(), values.reshape(-1, 4).copy().T, values[:1].astype("uint8") + 7, values.tobytes()]
         wanted = [bytes(memoryview(each)) for each in given]
         gathered = run_threads(4, lambda comm: comm.allgather(given[comm.rank]))
-        for array in given[:3]:
-            array[...] = 1
+        for each in given[:3]:
+            each[...] = 1
         self.assertTrue(all(parts == wanted and set(map(type, parts)) == {bytes} for parts in gathered))
 
     def test_broadcast_takes_arrays_of_any_type(self) -> None:

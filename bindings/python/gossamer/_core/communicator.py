@@ -154,8 +154,8 @@ def _dims(form: View) -> Any:
 
 
 def _pointers(addresses: Sequence[Optional[int]]) -> Any:
-    pointers = (ctypes.c_void_p * len(addresses))()
-    pointers[:] = addresses  # The constructor takes four times as long.
+    pointers: Any = (ctypes.c_void_p * len(addresses))()
+    pointers[:] = addresses  # The constructor is much slower.
     return pointers
 
 
@@ -391,7 +391,7 @@ class Comm(Closing):
         is_plain = out is None and codec is None and self._blocking_call is contextlib.nullcontext
         if is_plain and type(op) is str and op in _OPS and (address := address_in_numpy(array)) is not None:
             dtype = DTYPES.get(type_name(array.dtype))
-            if dtype is not None:  # Each further function of Python would add a tenth to a small call.
+            if dtype is not None:  # The general way below takes longer than a small call itself.
                 status = library.goss_comm_allreduce(self._handle, address, address, array.size, dtype, _OPS[op], None)
                 if status != 0 or interruptions:
                     self._check(status)

@@ -48,6 +48,7 @@ from ._torch.finisher import Finisher, result_of
 from ._torch.gossip import Gossip
 from ._torch.group import Group
 from ._torch.launch_order import LaunchOrder, sums_by_nccl
+from ._torch.layers import Layers
 from ._torch.outer import Outer
 from ._torch.placement import comm_for, device_of, make_room
 from ._torch.sharded import ShardedState
@@ -123,6 +124,7 @@ class State(Stateful):
         self._finisher = Finisher()
         self._errors = BackwardErrors()
         self._module = module
+        self._layers = Layers(module)
         self._wrappers: weakref.WeakSet[Any] = weakref.WeakSet()
         self._active_ranks: Optional[Request] = None  # counts them for this pass, if join() asks for that
         self._averaged: set[int] = set()  # the ids of the parameters in this backward pass's buckets so far
@@ -197,7 +199,7 @@ class State(Stateful):
 
     def _expect_all_averaged(self) -> None:
         """DistributedDataParallel relies on knowing all parameters, and nothing else checks that."""
-        for name, parameter in self._module.named_parameters():
+        for name, parameter in self._layers.parameters().items():
             is_known = id(parameter) in self._averaged or parameter is self._parameters.get(name)
             if parameter.requires_grad and not is_known and name not in self._ranks_own():
                 raise _stale(f"'{name}' was unfrozen, added or replaced, and its gradient is not averaged")

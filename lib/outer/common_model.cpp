@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "base/error.hpp"
+#include "base/huge_pages.hpp"
 #include "base/threads.hpp"
 #include "compress/kernels/inner_product.hpp"
 #include "compress/kernels/kernels.hpp"
@@ -88,8 +89,8 @@ auto sum_blocks(const CommonModel::Part& part, DType precision, const Look& look
 CommonModel::CommonModel(const Shape& shape, const std::optional<OuterRule>& rule,
                          const std::vector<Gains::Arrays>& fragments, std::uint64_t every_from)
     : type_(shape.dtype), count_(shape.count()), rule_(rule) {
-  state_.weights.resize(count_ * size_of(precision()));
-  if (rule) state_.momentum.resize(state_.weights.size());
+  resize_in_huge_pages(state_.weights, count_ * size_of(precision()));
+  if (rule) resize_in_huge_pages(state_.momentum, state_.weights.size());
   if (adapts()) state_.gains = Gains(fragments, every_from);
 }
 

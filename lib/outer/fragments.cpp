@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/huge_pages.hpp"
 #include "lib/plan/convert.hpp"
 
 namespace gossamer {
@@ -30,7 +31,7 @@ Fragments::Fragments(Plan& plan, const OuterRule& rule)
     longest = std::max<std::size_t>(longest, fragment.range.count);
     memory_bytes_ += fragment.plan->memory_bytes() + fragment.outer_step->memory_bytes();
   }
-  changes_.resize(longest * size_of(common_.precision()));
+  resize_in_huge_pages(changes_, longest * size_of(common_.precision()));
   if (plan.team().gossip.late > 0) late_.correction.resize(changes_.size());
   if (plan.team().gossip.late > 0 && shrinks()) before_owed_.residual.reserve(longest);
   memory_bytes_ += common_.memory_bytes() + changes_.size() + late_.correction.size() +

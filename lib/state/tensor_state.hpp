@@ -4,6 +4,7 @@
 #include <optional>
 #include <vector>
 
+#include "base/huge_pages.hpp"
 #include "lib/collectives/reduction_plan.hpp"
 #include "lib/state/carried_residual.hpp"
 #include "lib/state/shard_memory.hpp"
@@ -40,7 +41,7 @@ struct TensorState {
   TensorState(const Shape& shape, CodecChoice& choice, std::span<const Dimension> dimensions)
       : error_feedback(choice.error_feedback), plans(plans_to_take(choice, shape, dimensions)) {
     if (is_uncompressed(codec())) error_feedback = false;
-    if (error_feedback) residual.resize(shape.count());
+    if (error_feedback) resize_in_huge_pages(residual, shape.count());
   }
 
   bool error_feedback;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "base/huge_pages.hpp"
 #include "compress/staging.hpp"
 #include "lib/engine/data_error.hpp"
 
@@ -255,7 +256,7 @@ std::span<const std::span<float>> ShardedLevels::residuals() {
   const std::span<const int> owners = std::span(proxies_.owners()).subspan(1);
   std::size_t count = 0;
   for (const int owner : owners) count += shards_.of(owner).count;
-  state_.residual.resize(count);
+  resize_in_huge_pages(state_.residual, count);
   residuals_.clear();
   float* next = state_.residual.data();
   for (const int owner : owners) next += residuals_.emplace_back(next, shards_.of(owner).count).size();

@@ -357,7 +357,8 @@ class Comm(Closing):
         """
         tensors, arrays = self._lists(tensors, arrays)
         handles = _pointers([tensor._handle.value for tensor in tensors])
-        data, places = self._places(tensors, arrays)
+        addresses, places = self._places(tensors, arrays)
+        data = _pointers(addresses)
         mine, total = ctypes.byref(_library.Samples(as_weight(weight))), self._room_for_total()
         with self._blocking_call("comm.average()"):
             self._end_call(library.goss_average(len(tensors), handles, data, mine, ctypes.byref(total)), *places)
@@ -367,11 +368,11 @@ class Comm(Closing):
         """Starts `average`, and returns a `Request`. The request's `wait` returns the sum of the weights. Within a
         step, that sum is final if `wait` is called after `step_end`."""
         tensors, arrays = self._lists(tensors, arrays)
-        data, places = self._places(tensors, arrays)
-        return self._iaverage_at(tensors, data, weight, arrays, places)
+        addresses, places = self._places(tensors, arrays)
+        return self._iaverage_at(tensors, addresses, weight, arrays, places)
 
     def _iaverage_at(
-        self, tensors: Sequence[Tensor], addresses: Any, weight: float, owner: Any, places: Sequence[View] = ()
+        self, tensors: Sequence[Tensor], addresses: Sequence[int], weight: float, owner: Any, places: Sequence[View] = ()
     ) -> Request:
         """The caller knows that arrays of the tensors' forms lie at these addresses, as long as `owner` lives."""
         handles, data = _pointers([tensor._handle.value for tensor in tensors]), _pointers(addresses)
@@ -625,13 +626,13 @@ class Comm(Closing):
             refuse(f"there are {len(tensors)} tensors and {len(arrays)} arrays: pass one array for each tensor")
         return tensors, arrays
 
-    def _places(self, tensors: Sequence[Tensor], arrays: Sequence[Any]) -> tuple[Any, list[View]]:
-        """Returns the arrays' addresses for C, and the views that must outlive the call."""
+    def _places(self, tensors: Sequence[Tensor], arrays: Sequence[Any]) -> tuple[list[Any], list[View]]:
+        """Returns the arrays' addresses, and the views that must outlive the call."""
         addresses, places = list(map(Tensor._address_in_numpy, tensors, arrays)), []
         for number in [number for number, address in enumerate(addresses) if address is None]:
             places.append(tensors[number]._place(arrays[number]))
             addresses[number] = places[-1].address
-        return _pointers(addresses), places
+        return addresses, places
 
     def _room_for_total(self) -> _library.Samples:
         """The library writes the sum of the weights there, and may do so again when the step ends."""

@@ -46,18 +46,17 @@ class Bucket:
 def on_a_gpu() -> bool:
     """Whether the hook waits for all that it has put on the stream."""
     stream = LateStream()
-    cat = torch.cat
 
-    def late_cat(parts: list[torch.Tensor]) -> torch.Tensor:
-        values = torch.full_like(cat(parts), -1)
-        stream.running.append(lambda: values.copy_(cat(parts)))
+    def late_select(numbers: torch.Tensor, _dim: int, places: torch.Tensor) -> torch.Tensor:
+        values = torch.full_like(numbers[places], -1)
+        stream.running.append(lambda: values.copy_(numbers[places]))
         return values
 
     network = torch.nn.ParameterList([torch.nn.Parameter(torch.ones(3)) for _ in range(10)])
     numbers = torch.full((30,), rank + 1.0).as_subclass(OnDevice)
     with (
         gossamer.torch.State(network) as state,
-        mock.patch("torch.cat", late_cat),
+        mock.patch.object(OnDevice, "index_select", late_select),
         mock.patch("torch.cuda.is_current_stream_capturing", lambda: False),
         mock.patch("gossamer._core.devices.current_stream", lambda _: stream),
         mock.patch("torch.futures.Future", lambda devices=(), new=torch.futures.Future: new()),

@@ -203,7 +203,8 @@ class Pool(Closing):
         import numpy
 
         if self._varies:
-            return [self._read_row(library.goss_pool_draw_row)[0] for _ in range(_count("count", count))]
+            found = self._with_rows(library.goss_pool_draw_row, _count("count", count), self._copy_of_row)
+            return [row for row, _ in found]
         rows = numpy.empty((_count("count", count), self._row_bytes), numpy.uint8)
         self._call(library.goss_pool_draw, address_of_array(rows), len(rows))
         return self._arrays_of(rows)
@@ -218,7 +219,7 @@ class Pool(Closing):
         if self._varies:
             self._info()  # It moves the messages if no thread does.
             with self._taking:
-                found = [self._read_row(library.goss_pool_take_row) for _ in range(min(most, len(self)))]
+                found = self._with_rows(library.goss_pool_take_row, min(most, len(self)), self._copy_of_row)
             return [row for row, _ in found], numpy.array([rank for _, rank in found], numpy.intc)
         most = min(most, len(self))
         rows, ranks = numpy.empty((most, self._row_bytes), numpy.uint8), numpy.empty(most, numpy.intc)
@@ -231,22 +232,26 @@ class Pool(Closing):
         spans = zip(self._fields, self._ends, self._ends[1:])
         return tuple(field.array_of(rows[:, first:end]) for field, first, end in spans)
 
-    def _read_row(self, read: Callable[..., int]) -> tuple[Any, int]:
-        """Returns the arrays of a row that varies, and its giver's rank."""
-        return self._with_row(read, self._copy_of_row)
-
     def _copy_of_row(self, row: _library.Row) -> tuple[Any, int]:
-        arrays = tuple(map(Field.copy_of_one, self._fields, row.arrays, row.extents))
-        return arrays if len(arrays) > 1 else arrays[0], row.rank
+        """Returns the arrays of a row that varies, and its giver's rank."""
+        if len(self._fields) == 1:
+            return self._fields[0].copy_of_one(row.arrays[0], row.extents[0]), row.rank
+        return tuple(map(Field.copy_of_one, self._fields, row.arrays, row.extents)), row.rank
 
-    def _with_row(self, read: Callable[..., int], use: Callable[[_library.Row], Any]) -> Any:
-        row = _library.Row()
-        self._calls.append(None)  # The row must be freed before the pool.
+    def _with_rows(self, read: Callable[..., int], count: int, use: Callable[[_library.Row], Any]) -> list[Any]:
+        """Reads so many rows, one at a time, and returns what `use` makes of each."""
+        row, results = _library.Row(), []
+        place = ctypes.byref(row)
+        self._calls.append(None)  # A row must be freed before the pool.
         try:
-            self._call(read, ctypes.byref(row))
-            return use(row)
+            for _ in range(count):
+                try:
+                    self._call(read, place)
+                    results.append(use(row))
+                finally:
+                    library.goss_row_free(place)
+            return results
         finally:
-            library.goss_row_free(ctypes.byref(row))
             self._calls.pop()
 
     def finish(self) -> None:
@@ -277,10 +282,11 @@ class Pool(Closing):
         """Returns the newest model, or None if no model has arrived since the last call. Never waits. An array comes as
         a new array. If the pool's `model=` is a module, the call loads the model into it, and returns that module."""
         model = self._own_model()
-        return self._with_row(
+        return self._with_rows(
             library.goss_pool_fetch_row,
+            1,
             lambda row: model.unpack(row.arrays[0], row.extents[0]) if row.arrays[0] else None,
-        )
+        )[0]
 
     def __exit__(
         self, kind: Optional[type[BaseException]], error: Optional[BaseException], trace: Optional[TracebackType]

@@ -127,6 +127,10 @@ class Field:
         """Copies one array out of the library's memory. `extent` counts only if the array varies."""
         import numpy
 
+        if self._device is None:
+            array = numpy.empty((extent, *self._shape) if self.varies else self._shape, self._dtype)
+            ctypes.memmove(address_of_array(array), address or 0, array.nbytes)
+            return array
         rows = numpy.empty((extent if self.varies else 1, self.bytes), numpy.uint8)
         ctypes.memmove(address_of_array(rows), address or 0, rows.size)
         array = self.array_of(rows)

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import torch
 
 from .._checks.call_order import first_disagreement
-from .._checks.replicas import EVERY_STEPS, checksum_of, difference, real, torch_checksums
+from .._checks.replicas import EVERY_STEPS, checksum_of, difference, real, reals, torch_checksums
 from .._core.arrays import View
 from .._core.errors import refuse
 from .._core.requests import Request
@@ -65,6 +65,9 @@ class Gradients(Tensors):
         self._passes_made: collections.Counter[Any] = collections.Counter()  # by parameter
         self._sent: dict[Any, _Sent] = {}
         self._sparse_dims: dict[Any, int] = {}  # of the parameters that have had sparse gradients
+        self._layout: list[Any] = []  # the trained parameters, as `_digest` describes them
+        self._digest = _digest_of([])
+        self._registered = ""  # the digest at the last registration in a step
         self._exchanges = 0
         self._are_averaged = False  # no gradient has come since the last exchange
         if self.comm.size > 1:
@@ -89,7 +92,10 @@ class Gradients(Tensors):
                 "step() would sum the gradients a second time under op=hvd.Sum: after optimizer.synchronize() call it "
                 "within optimizer.skip_synchronize()"
             )
-        self._register(trained)
+        if self._registered != self._digest:
+            self._registered = ""  # A registration that fails may have closed tensors.
+            self._register(trained)
+            self._registered = self._digest
         sparse = self._sparse_among(trained, notes)
         dense = [parameter for parameter in trained if parameter not in sparse]
         for parameter in dense:
@@ -101,7 +107,7 @@ class Gradients(Tensors):
         self._passes_made.clear()
         self._exchanges += 1
         results = {parameter: _dense(parameter.grad) for parameter in dense if parameter not in sent}
-        reduce_together(self.comm, [real(each) for each in results.values()], self._settings.op)
+        reduce_together(self.comm, reals(results.values()), self._settings.op)
         for parameter, dims in sparse.items():
             mine = without_entries(parameter, dims) if parameter.grad is None else parameter.grad
             parameter.grad = reduce_sparse(self.comm, mine, self._settings.op)
@@ -119,9 +125,10 @@ class Gradients(Tensors):
         within an optimiser that was made from a set differs between ranks."""
         held = [parameter for group in self._optimizer.param_groups for parameter in group["params"]]
         for parameter in held:
-            self._names.setdefault(parameter, f"parameter {len(self._names)}")
-        trained = {parameter for parameter in held if parameter.requires_grad}
-        return [parameter for parameter in self._names if parameter in trained]
+            if parameter not in self._names:
+                self._names[parameter] = f"parameter {len(self._names)}"
+        trained = {id(parameter) for parameter in held if parameter.requires_grad}
+        return [parameter for parameter in self._names if id(parameter) in trained]
 
     def _compared(self) -> list[Any]:
         """The parameters whose checksums travel in this step. Trained ones of other optimisers may be a rank's own."""
@@ -133,10 +140,12 @@ class Gradients(Tensors):
     def _meet(self, trained: Sequence[Any], is_repeated: bool) -> list[Any]:
         """The step is matched like the script's other calls, so that a rank in another call is an error at once.
         Returns what the ranks say of their gradients. If this fails, the step has not begun."""
-        forms = [f"'{self._names[each]}' of {list(each.shape)} {each.dtype}" for each in trained]
+        layout = [(id(each), each.shape, each.dtype) for each in trained]
+        if layout != self._layout:
+            self._layout, self._digest = layout, _digest_of(self._forms_of(trained))
         local = [(self._names[each], each.grad) for each in trained if each not in self._sent]
         note = {
-            "forms": hashlib.sha256("\n".join(forms).encode()).hexdigest(),
+            "forms": self._digest,
             "changed": [self._names[each] for each, sent in self._sent.items() if sent.is_outdated_by(each.grad)],
             "missing": [name for name, gradient in local if gradient is None],
             "sparse": {name: each.sparse_dim() for name, each in local if each is not None and each.is_sparse},
@@ -145,15 +154,20 @@ class Gradients(Tensors):
         }
         notes = self._process_set._meet(self._call, note)
         if any(each["forms"] != note["forms"] for each in notes):
-            found = first_disagreement(self._process_set._meet(self._call, forms))
+            found = first_disagreement(self._process_set._meet(self._call, self._forms_of(trained)))
             refuse(f"among the trained parameters {found}: add, freeze and cast parameters on all ranks alike")
         return notes
+
+    def _forms_of(self, trained: Sequence[Any]) -> list[str]:
+        return [f"'{self._names[each]}' of {list(each.shape)} {each.dtype}" for each in trained]
 
     def _sparse_among(self, trained: Sequence[Any], notes: Sequence[Any]) -> dict[Any, int]:
         """The parameters whose gradients stay sparse, with their sparse dimensions: no rank has a dense one."""
         if self._settings.makes_dense:
             return {}
         dims = {name: count for note in notes for name, count in note["sparse"].items()}
+        if not (dims or self._sparse_dims or isinstance(self._optimizer, torch.optim.SparseAdam)):
+            return {}
         not_dense = set.intersection(*({*note["missing"], *note["sparse"]} for note in notes))
         for parameter in trained:
             if self._names[parameter] in dims:
@@ -215,6 +229,10 @@ def _expect_same_weights(notes: Sequence[Any]) -> None:
             f"{found}, and averaged gradients never bring them together: call "
             "hvd.broadcast_parameters(model.state_dict(), root_rank=0), and give all ranks the same learning rate"
         )
+
+
+def _digest_of(forms: Sequence[str]) -> str:
+    return hashlib.sha256("\n".join(forms).encode()).hexdigest()
 
 
 def _form_of(parameter: Any) -> View:

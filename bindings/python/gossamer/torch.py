@@ -110,7 +110,7 @@ class State(Stateful):
         self._order = LaunchOrder() if sums_by_nccl(self.comm) else None
         expect_all_or_none_weighted(self.comm, weighted)
         # On a device the tensors of a list would share no messages.
-        self._are_all_on_host = self.comm.allreduce(array.array("i", [device.type == "cpu"]), "min")[0] == 1
+        self._are_all_on_host = set(self.comm.allgather(device.type.encode())) == {b"cpu"}
         large = {name: codec_of.get(name) for name, each in self._parameters.items() if each.numel() >= SMALL}
         self._tensors = self._register(large)
         # Only tensors can be in a weighted average. The small ones remember nothing, and are in no checkpoint.

@@ -31,7 +31,7 @@ class LateStream:
 class OnDevice(torch.Tensor):
     """Memory of the processor that says that it is a GPU's."""
 
-    is_cuda = True
+    is_cuda, is_cpu = True, False
 
 
 class Bucket:

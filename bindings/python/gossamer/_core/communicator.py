@@ -372,7 +372,7 @@ class Comm(Closing):
         return self._iaverage_at(tensors, addresses, weight, arrays, places)
 
     def _iaverage_at(
-        self, tensors: Sequence[Tensor], addresses: Sequence[int], weight: float, owner: Any, places: Sequence[View] = ()
+        self, tensors: list[Tensor], addresses: list[int], weight: float, owner: Any, places: Sequence[View] = ()
     ) -> Request:
         """The caller knows that arrays of the tensors' forms lie at these addresses, as long as `owner` lives."""
         handles, data = _pointers([tensor._handle.value for tensor in tensors]), _pointers(addresses)

@@ -9,18 +9,47 @@
 namespace gossamer {
 namespace {
 
-/// Calls work(values, block, first byte) for each block of `values`. The block has the values in `precision`, and
-/// begins at that byte of an array of this precision.
+constexpr std::size_t kBlock = 1024;  // elements; several passes over so many stay in the first-level cache
+using BlockRoom = std::array<double, kBlock>;
+
+/// The same elements of a model, of its copy and of a round's result.
+struct Block {
+  DType type;
+  DType precision;  // of the result
+  std::size_t first;
+  std::size_t length;
+
+  template <typename Span>
+  [[nodiscard]] Span of(Span values, DType their_type) const noexcept {
+    return values.subspan(first * size_of(their_type), length * size_of(their_type));
+  }
+
+  /// This block of `model` in `precision`: in place if the model has that type, and otherwise in `room`.
+  MutableBytes precise(MutableBytes model, BlockRoom& room) const noexcept {
+    if (type == precision) return of(model, type);
+    const MutableBytes values = std::as_writable_bytes(std::span(room)).first(length * size_of(precision));
+    convert_values(type, of(model, type), precision, values);
+    return values;
+  }
+
+  void add_result(Bytes result, MutableBytes model) const noexcept {
+    BlockRoom room;
+    const MutableBytes values = precise(model, room);
+    kernels::add_scaled(precision, values, of(result, precision), 1);
+    if (type != precision) convert_values(precision, values, type, of(model, type));
+  }
+
+  void add_model(MutableBytes model, double factor, MutableBytes result) const noexcept {
+    BlockRoom room;
+    kernels::add_scaled(precision, of(result, precision), precise(model, room), factor);
+  }
+};
+
 template <typename Work>
-void by_precise_blocks(DType type, MutableBytes values, DType precision, const Work& work) noexcept {
-  std::array<double, 1024> room;
-  const std::size_t count = values.size() / size_of(type);
-  for (std::size_t first = 0; first < count; first += room.size()) {
-    const std::size_t length = std::min(room.size(), count - first);
-    const MutableBytes part = values.subspan(first * size_of(type), length * size_of(type));
-    const MutableBytes block = std::as_writable_bytes(std::span(room)).first(length * size_of(precision));
-    convert_values(type, part, precision, block);
-    work(part, block, first * size_of(precision));
+void by_blocks(const Shape& shape, DType precision, const Work& work) noexcept {
+  const std::size_t count = shape.count();
+  for (std::size_t first = 0; first < count; first += kBlock) {
+    work(Block{shape.dtype, precision, first, std::min(kBlock, count - first)});
   }
 }
 
@@ -38,30 +67,36 @@ Task LateRounds::run(Call& call, const CallData& model, MixStep step) {
   co_await background_.arrive(call);
   const std::exception_ptr failure = background_.take_failure();
   plan_.team().expect_working();
+  const GossipChoice& choice = plan_.team().gossip;
+  const bool is_at_once = step.flushes || step.number < choice.every_from;
+  const bool is_late = !is_at_once && choice.exchanges(step.number);
   if (!model.refusal) {  // Otherwise the data are not the model, and a later call applies the result.
     const Stopwatch watch(call.time.decode);
-    add_late_round({model.data, copy_.size()});
-    clear_result();
+    apply_result({model.data, copy_.size()}, is_late);
   }
   // Ranks that are no neighbours of a NaN go on. So this rank makes the round that is due, even after a failure.
-  const GossipChoice& choice = plan_.team().gossip;
-  if (step.flushes || step.number < choice.every_from) {
+  if (is_at_once) {
     co_await rounds_->run(call, model, step);
-  } else if (choice.exchanges(step.number)) {
+  } else if (is_late) {
     const Stopwatch watch(call.time.encode);
-    begin(call.tag, model, step);
+    round_call_.begin("gossip", call.tag, Needs::neighbours);
+    background_.start(make_round(round_call_, model.refusal, step), round_call_);
   }
   model.refusal.throw_if_any();
   if (failure) std::rethrow_exception(failure);
 }
 
-void LateRounds::begin(Tag tag, const CallData& model, MixStep step) {
-  if (!model.refusal) {
-    std::copy_n(model.data, copy_.size(), copy_.begin());
-    add_copy_to_result(-1);
-  }
-  round_call_.begin("gossip", tag, Needs::neighbours);
-  background_.start(make_round(round_call_, model.refusal, step), round_call_);
+/// Adds the result to the model, and clears it. If a round follows, the same pass makes x' and −x' of the new model.
+void LateRounds::apply_result(MutableBytes model, bool round_follows) noexcept {
+  const MutableBytes copy(copy_);
+  const MutableBytes result(result_);
+  by_blocks(plan_.shape(), precision_, [&](const Block& block) {
+    block.add_result(result, model);
+    std::ranges::fill(block.of(result, precision_), std::byte{0});
+    if (!round_follows) return;
+    std::ranges::copy(block.of(model, block.type), block.of(copy, block.type).begin());
+    block.add_model(model, -1, result);
+  });
 }
 
 /// The call with a refusal has failed already, and has left the last result.
@@ -69,27 +104,15 @@ Task LateRounds::make_round(Call& call, DataRefusal refusal, MixStep step) {
   const CallData copy{copy_.data(), refusal};
   try {
     co_await rounds_->run(call, copy, step);
-    add_copy_to_result(1);
+    by_blocks(plan_.shape(), precision_, [&](const Block& block) { block.add_model(copy_, 1, result_); });
   } catch (const Error& error) {
     if (!refusal) clear_result();
     if (!refusal || !is_about_data(error)) throw;
   }
 }
 
-void LateRounds::add_copy_to_result(double factor) noexcept {
-  const MutableBytes result(result_);
-  by_precise_blocks(plan_.shape().dtype, copy_, precision_, [&](MutableBytes, MutableBytes block, std::size_t at) {
-    kernels::add_scaled(precision_, result.subspan(at, block.size()), block, factor);
-  });
-}
-
 void LateRounds::add_late_round(MutableBytes model) const noexcept {
-  const DType type = plan_.shape().dtype;
-  const Bytes result(result_);
-  by_precise_blocks(type, model, precision_, [&](MutableBytes part, MutableBytes block, std::size_t at) {
-    kernels::add_scaled(precision_, block, result.subspan(at, block.size()), 1);
-    convert_values(precision_, block, type, part);
-  });
+  by_blocks(plan_.shape(), precision_, [&](const Block& block) { block.add_result(result_, model); });
 }
 
 void LateRounds::clear_result() noexcept {

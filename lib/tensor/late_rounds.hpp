@@ -34,9 +34,8 @@ class LateRounds final : public ModelExchange {
   [[nodiscard]] std::size_t memory_bytes() const noexcept override;
 
  private:
-  void begin(Tag tag, const CallData& model, MixStep step);
+  void apply_result(MutableBytes model, bool round_follows) noexcept;
   Task make_round(Call& call, DataRefusal refusal, MixStep step);
-  void add_copy_to_result(double factor) noexcept;
   void clear_result() noexcept;
 
   Plan& plan_;

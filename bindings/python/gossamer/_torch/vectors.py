@@ -37,6 +37,20 @@ def sides_of(parameter: torch.Tensor, splits_stacks: bool = True) -> list[tuple[
     return [(rows, count // rows)]
 
 
+def _copy_each(targets: list[torch.Tensor], sources: list[torch.Tensor]) -> None:
+    """Starts the copies. PyTorch has one call for that since version 2.1."""
+    if hasattr(torch, "_foreach_copy_"):
+        torch._foreach_copy_(targets, sources, non_blocking=True)
+        return
+    for target, source in zip(targets, sources):
+        target.copy_(source, non_blocking=True)
+
+
+def _await_devices_of(tensors: Iterable[torch.Tensor]) -> None:
+    for device in {each.device for each in tensors}:
+        await_device(device)
+
+
 class Vector:
     """A copy of parameters of one type, or of their gradients, in host memory."""
 
@@ -110,18 +124,22 @@ class Vector:
     ) -> Iterator[tuple[torch.Tensor, torch.Tensor, Optional[slice]]]:
         """Each tensor that has some of the elements, with its part of `values`, and the elements' place in both, unless
         they fill it. The iteration ends when the devices have ended all copies that were started meanwhile."""
-        first, last, devices = elements.start, elements.stop, set()
+        first, last, touched = elements.start, elements.stop, []
         tensors = reals(tensors) if elements else ()
         for tensor, copy, start, end in zip(tensors, self._copies, self._starts, self._starts[1:]):
             if first < end and start < last:
-                devices.add(tensor.device)
+                touched.append(tensor)
                 is_whole = first <= start and end <= last
                 yield tensor, copy, None if is_whole else slice(max(first - start, 0), last - start)
-        for device in devices:
-            await_device(device)
+        _await_devices_of(touched)
 
     @torch.no_grad()
     def _copy_to_host(self, tensors: Sequence[torch.Tensor], elements: range) -> None:
+        if elements and elements == self._all:
+            sources = reals(tensors)
+            _copy_each(self._copies, sources)
+            _await_devices_of(sources)
+            return
         for tensor, copy, place in self._overlaps(tensors, elements):
             if place is None:
                 copy.copy_(tensor, non_blocking=True)
@@ -130,6 +148,11 @@ class Vector:
 
     @torch.no_grad()
     def _copy_from_host(self, tensors: Sequence[torch.Tensor], elements: range, adds: bool = False) -> None:
+        if elements and elements == self._all and not adds:
+            targets = reals(tensors)
+            _copy_each(targets, self._copies)
+            _await_devices_of(targets)
+            return
         length = 8 * piece_length(tensors) if adds else 0
         for tensor, copy, place in self._overlaps(tensors, elements):
             if place is None and not adds:

@@ -9,12 +9,14 @@ namespace gossamer {
 
 using group::GroupStatus;
 
+// NOLINTBEGIN(misc-use-anonymous-namespace): the Packer would not find these functions there
 static auto fields(ArrayLists::ArrayShape& shape) {
   return std::tie(shape.dtype, shape.is_exact, shape.rows, shape.columns);
 }
 static auto fields(ArrayLists::Description& list) {
   return std::tie(list.model, list.shapes);
 }
+// NOLINTEND(misc-use-anonymous-namespace)
 
 namespace {
 

@@ -5,6 +5,7 @@
 
 #include "lib/engine/buffer.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
+#include "lib/gossip/asynchronous/drift_correction.hpp"
 #include "lib/gossip/asynchronous/trailing_steps.hpp"
 
 namespace gossamer {
@@ -42,7 +43,9 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   [[nodiscard]] bool is_exchanging() const noexcept override { return open_exchanges_ > 0; }
   [[nodiscard]] const State& state() const noexcept override { return state_; }
   void restore(const State& state) noexcept override;
-  [[nodiscard]] std::size_t memory_bytes() const noexcept override { return 4 * bytes_ + trailing_.memory_bytes(); }
+  [[nodiscard]] std::size_t memory_bytes() const noexcept override {
+    return 4 * bytes_ + trailing_.memory_bytes() + (correction_ ? correction_->memory_bytes() : 0);
+  }
 
   bool on_progress() override;
 
@@ -88,6 +91,11 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   };
 
   void forget_before_restore();
+  void add_change(Bytes more, double factor);
+  [[nodiscard]] MutableBytes model_in(const MessageBuffer& message) const noexcept {
+    return message.bytes().first(bytes_);
+  }
+  [[nodiscard]] DriftCorrection::Summary summary_in(const MessageBuffer& message) const noexcept;
   void listen(Neighbour& neighbour);
   void say(int rank, WordSlot& slot, Verb verb);
   [[nodiscard]] std::uint32_t awaited_mean() const noexcept;
@@ -110,11 +118,13 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   RandomStream random_;  // for the choice of neighbours
   const std::atomic<std::uint32_t>& means_;
   DType dtype_;
-  std::size_t bytes_;  // of a model
+  std::size_t bytes_;          // of a model
+  std::size_t message_bytes_;  // The summary of a drift correction follows the model.
   std::deque<Neighbour> neighbours_;
   Buffer own_;            // the caller's model at the last push or pull
   MessageBuffer change_;  // what exchanges have added since; it has values only if has_change_
   TrailingSteps trailing_;
+  std::optional<DriftCorrection> correction_;
   bool has_change_ = false;
   std::vector<const std::byte*> summands_ = {nullptr, nullptr};  // on_progress() must not allocate
   bool begun_ = false;                                           // own_ has a model

@@ -11,13 +11,12 @@
 namespace gossamer {
 namespace {
 
-constexpr std::size_t kMostSamples = 1024;
 constexpr std::uint64_t kStepsOfDrift = 16;
 constexpr std::size_t kCounts = 2;  // The summands are steps_, trailing_, the sample of undo_, and the drift.
 
 /// One element from each of equally long stretches. A fixed stride might meet only one column of a matrix.
 std::vector<std::size_t> places_among(std::size_t count) {
-  std::vector<std::size_t> places(std::min(count, kMostSamples));
+  std::vector<std::size_t> places(std::min(count, TrailingSteps::kMaxSamples));
   for (std::size_t i = 0; i < places.size(); ++i) {
     const std::size_t first = i * count / places.size();
     const std::size_t end = (i + 1) * count / places.size();
@@ -49,8 +48,11 @@ void TrailingSteps::add(MutableBytes before, Bytes after, std::uint32_t awaited)
   if (std::exchange(awaited_, awaited) != awaited) settle();
   if (awaited == 0) {
     const std::vector<double> from = sample_of(before);
-    const std::vector<double> to = sample_of(after);
-    for (std::size_t i = 0; i < drift_.size(); ++i) drift_[i] += (to[i] - from[i] - drift_[i]) / kStepsOfDrift;
+    last_step_ = sample_of(after);
+    for (std::size_t i = 0; i < drift_.size(); ++i) {
+      last_step_[i] -= from[i];
+      drift_[i] += (last_step_[i] - drift_[i]) / kStepsOfDrift;
+    }
     ++steps_;
     return;
   }
@@ -63,7 +65,7 @@ void TrailingSteps::add(MutableBytes before, Bytes after, std::uint32_t awaited)
 }
 
 std::size_t TrailingSteps::count_of_summands(const Shape& shape) noexcept {
-  return kCounts + 2 * std::min(shape.count(), kMostSamples);
+  return kCounts + 2 * std::min(shape.count(), kMaxSamples);
 }
 
 /// The drift counts most for the ranks that ended first.

@@ -58,6 +58,8 @@ inline constexpr std::size_t kMostDirect = 32;
 /// Length of a message unless the user says otherwise: long enough to outweigh its fixed costs, short enough for the
 /// second-level cache.
 inline constexpr std::size_t kMessageBytes = std::size_t{256} << 10;
+/// Between near hosts, sums that take few hops divide that length by this number.
+inline constexpr std::size_t kShorterOnFewHops = 8;
 /// Messages up to this length go ahead of the answers. An uncompressed sum with shorter messages has one pipeline.
 inline constexpr std::size_t kShortMessageBytes = std::size_t{64} << 10;
 /// Two ranks sum so many uncompressed bytes as one slab. Its slot is as long as those of two pipelines.

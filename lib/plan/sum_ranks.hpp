@@ -18,8 +18,18 @@ struct SumRanks {
   [[nodiscard]] std::vector<Dimension> summed() const { return {dimensions.begin(), dimensions.end()}; }
   /// The dimensions along which an all-reduce of `count` values goes. A short or coarse one may take shortcuts.
   [[nodiscard]] const std::vector<RankDimension>& dimensions_for(Codec& codec, std::size_t count) const noexcept {
-    if (codec.is_coarse() && !team.config.names_topology) return team.shortcuts.for_few_hops(dimensions);
+    if (wants_few_hops(codec)) return team.shortcuts.for_few_hops(dimensions);
     return team.shortcuts.for_sum(dimensions, codec, count);
+  }
+  /// On few hops a host has several senders, whose long messages would be in each other's way on its link. Far hosts
+  /// need long messages to fill theirs.
+  [[nodiscard]] std::size_t message_bytes_for(const Codec& codec) const {
+    const bool has_several_senders = wants_few_hops(codec) && &team.shortcuts.for_few_hops(dimensions) != &dimensions;
+    const bool shortens = has_several_senders && !team.shortcuts.are_far() && !are_on_one_host(team.places);
+    return team.config.message_bytes / (shortens ? limits::kShorterOnFewHops : 1);
+  }
+  [[nodiscard]] bool wants_few_hops(const Codec& codec) const noexcept {
+    return codec.is_coarse() && !team.config.names_topology;
   }
 };
 

@@ -66,7 +66,7 @@ class DeviceSteps final : public DeviceMethod {
 std::unique_ptr<DeviceMethod> make_device_steps(const SumRanks& ranks, const Shape& shape, Codec& codec,
                                                 const DeviceWork& work) {
   const AllReducePlan plan(ranks.dimensions_for(codec, shape.count()), codec, shape,
-                           {.message_bytes = ranks.team.config.message_bytes,
+                           {.message_bytes = ranks.message_bytes_for(codec),
                             .on_device = true,
                             .saves_memory = ranks.team.shortcuts.are_far()});
   return std::make_unique<DeviceSteps>(ranks, plan, work);

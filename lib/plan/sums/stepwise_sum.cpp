@@ -25,7 +25,7 @@ StepwiseSum::StepwiseSum(const SumRanks& ranks, const Shape& shape, TensorState&
   for (const ReductionPlan& plan : state_.plans) {
     Codec& of_plan = *plan.codec->stepwise();
     const AllReduceOptions options{.gathered = plan.gathered,
-                                   .message_bytes = ranks.team.config.message_bytes,
+                                   .message_bytes = ranks.message_bytes_for(of_plan),
                                    .saves_memory = ranks.team.shortcuts.are_far()};
     needs.emplace_back(ranks.dimensions_for(of_plan, shape.count()), of_plan, shape_, options);
   }

@@ -35,10 +35,10 @@ NCCL = "topology=hierarchical:inside=nccl,local=2"
 class Network(torch.nn.Module):
     """Its gradients are known: those of a layer are its input, and those of the bias are 1."""
 
-    def __init__(self, between=lambda each: each):
+    def __init__(self, between=lambda each: each, rows=SIDE):
         super().__init__()
         self.bias = torch.nn.Parameter(torch.zeros(7))
-        self.layers = torch.nn.ParameterList(torch.zeros(SIDE, SIDE) for _ in range(LAYERS))
+        self.layers = torch.nn.ParameterList(torch.zeros(rows, SIDE) for _ in range(LAYERS))
         self.between = between
 
     def forward(self, inputs):
@@ -93,6 +93,23 @@ def errors_and_words(rank, environment, *arguments):
         return error, words.read().decode()
 
 
+def error_beside_a_processor(rank, codec, weights):
+    """Only rank 0 has a GPU. The layers are so short that those of the other ranks would share messages."""
+    torch.cuda.set_device(gpu_of(rank))
+    dist.init_process_group("gloo")
+    device, weighted = gpu_of(rank) if rank == 0 else "cpu", len(set(weights)) > 1
+    network = Network(rows=31).to(device)
+    ddp = DistributedDataParallel(network)
+    with gossamer.torch.State(network, f"codec={codec} timeout=120", weighted=weighted) as state:
+        ddp.register_comm_hook(state, gossamer.torch.hook)
+        if weighted:
+            state.set_weight(weights[rank])
+        ddp(inputs_of(rank, 0)[:, :31].to(device)).backward()
+    found = torch.stack([each.grad for each in network.layers]).cpu()
+    wanted = sum(each * inputs_of(other, 0)[:, :31] for other, each in enumerate(weights)) / sum(weights)
+    return float((found - wanted).norm() / wanted.norm()), found.numpy().tobytes()
+
+
 class AllReduceInBackward(torch.autograd.Function):
     """As SyncBatchNorm makes one."""
 
@@ -122,6 +139,13 @@ class Hook(unittest.TestCase):
         ]:
             with self.subTest(config=config, dtype=dtype):
                 self.expect_means(size, config, dtype, allowed, weighted)
+
+    def test_ranks_with_and_without_a_gpu_get_the_same_mean(self):
+        for codec, weights, allowed in [("int8", (1, 1, 1), 0.02), ("int8", (0, 1, 2), 0.02), ("int4", (1,) * 6, 0.25)]:
+            with self.subTest(codec=codec, weights=weights):
+                errors, bits = zip(*on_ranks(len(weights), error_beside_a_processor, codec, weights))
+                self.assertLess(max(errors), allowed)
+                self.assertEqual(len(set(bits)), 1, "the ranks have different gradients")
 
     @nvidia_only
     @needs_gpus(4)
@@ -217,7 +241,8 @@ class Hook(unittest.TestCase):
     @nvidia_only
     def test_without_kernels_the_means_are_right_and_each_rank_hears_why(self):
         config = f"codec=int8 {NCCL}" if IS_SIMULATED else "codec=int8"
-        for error, words in on_ranks(2, errors_and_words, {"CUDA_DISABLE_PTX_JIT": "1"}, config, torch.float32, True):
+        without_kernels = {"CUDA_DISABLE_PTX_JIT": "1", "CUDA_CACHE_DISABLE": "1"}  # The cache may have them.
+        for error, words in on_ranks(2, errors_and_words, without_kernels, config, torch.float32, True):
             self.assertLess(error, 0.02)
             self.assertEqual(words.count("the driver cannot compile the kernels"), 1, words)
 

@@ -60,8 +60,11 @@ void Pairwise::open() {
 Task Pairwise::push(Call& call, Bytes model) {
   forget_before_restore();
   if (begun_) trailing_.add(own_.bytes(), model, awaited_mean());
-  // Trailing steps go uncorrected, since the mean may take them back.
-  if (correction_ && awaited_mean() == 0) add_change(correction_->values(), correction_->share_for_step());
+  if (correction_) {
+    const double share = correction_->share_for_step();
+    add_change(correction_->values(), share);
+    trailing_.add_correction(correction_->values(), share);
+  }
   std::ranges::copy(model, own_.bytes().begin());
   begun_ = true;
   is_paused_ = false;

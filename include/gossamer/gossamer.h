@@ -493,7 +493,8 @@ GOSS_API goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);
 /* For a model that is trained under mixing=pairwise: corrects the drift towards each rank's own data, so that the ranks
  * do not forget the data of a rank that stalls (docs/gossip.md). Each goss_push counts as a step, whose correction the
  * next goss_pull adds. Where the ranks' steps oppose each other, the mean of the models is then no longer the mean of
- * their steps. The correction takes one more copy of the tensor, and is in no saved state.
+ * their steps. The correction takes one more copy of the tensor, and is in no saved state. A reset, a load and a
+ * goss_mix_mean in place drop it.
  *
  * Call it on all ranks, right after the registration. Errors: ARGUMENT (the tensor has been pushed, pulled or loaded),
  * UNSUPPORTED (another method). */

@@ -80,7 +80,7 @@ constexpr std::array kKeys = {
         "off: an error on every rank."},
     Key{"message_kib", "256",
         "The size in KiB of a large tensor's messages, 4 to 65536. Larger messages need fewer kernel launches on a "
-        "GPU."},
+        "GPU. Sums of int4 that take few hops between near hosts send an eighth of it."},
     Key{"nonfinite", "error",
         "What NaN or Inf in an input does. error: every rank gets an error. pass: uncompressed tensors may carry such "
         "values. spread: the result of an all-reduce is NaN on all ranks, so that a loss scaler skips the step."},

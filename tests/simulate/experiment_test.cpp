@@ -48,6 +48,8 @@ TEST_CASE("a dry run takes the time of the call with values") {
   const Cluster hosts{.ranks = 12, .ranks_per_host = 3, .link = kLink};
   expect_dry_runs_alike({.cluster = hosts}, subjects);
   expect_dry_runs_alike({.cluster = hosts, .config = "node=off"}, subjects);
+  // Where the round trips are the limit, the length of the messages decides the time of few hops.
+  expect_dry_runs_alike({.cluster = {.ranks = 8, .link = {500e-6, 1e10}}}, {{kBytes, "int4", 1e10}});
   const Cluster racks{.ranks = 8, .link = kLink, .hosts_per_rack = 4, .uplink_bytes_per_second = 1e8};
   expect_dry_runs_alike({.cluster = racks, .config = "topology=hypercube message_kib=16"}, subjects);
 }

@@ -286,7 +286,10 @@ bool Pairwise::leave_if_lost(Neighbour& partner) {
 /// does not: whether the neighbour has failed, the control connections will tell.
 bool Pairwise::arrived_whole(const Flight& flight, int rank, std::size_t bytes) {
   if (flight.status() == Status::ok && flight.bytes() == bytes) return true;
-  if (flight.status() != Status::peer) {
+  if (correction_ && flight.status() == Status::ok && flight.bytes() == bytes_) {
+    engine_.fail_all({rank, Status::mismatch,
+                      sentence("rank ", rank, " corrects no drift: call goss_tensor_correct_drift on all ranks")});
+  } else if (flight.status() != Status::peer) {
     engine_.fail_all(
         {rank, Status::corrupt,
          sentence("rank ", rank, " sent ", flight.bytes(), " bytes to average with, where ", bytes, " were expected")});

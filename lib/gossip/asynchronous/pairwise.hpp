@@ -24,6 +24,8 @@ namespace gossamer {
 /// An exchange that takes much longer than the last ones is *set aside*: it may end at any time, and the rank goes on
 /// with its other neighbours. Both partners move by the difference of the same two models, so the mean stays.
 ///
+/// A DriftCorrection, if there is one, adds to each push's step.
+///
 /// A rank that waits for a mean tells its neighbours, who pass that on. So all ranks know which steps are
 /// TrailingSteps.
 class Pairwise final : public Asynchronous, public ProgressHandler {

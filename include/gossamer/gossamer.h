@@ -490,16 +490,6 @@ GOSS_API goss_status goss_push(goss_tensor* tensor, void* data);
  * Errors: TIMEOUT (under staleness=), UNSUPPORTED (the tensor has a lossy codec). */
 GOSS_API goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);
 
-/* For a model that is trained under mixing=pairwise: corrects the drift towards each rank's own data, so that the ranks
- * do not forget the data of a rank that stalls (docs/gossip.md). Each goss_push counts as a step, whose correction the
- * next goss_pull adds. Where the ranks' steps oppose each other, the mean of the models is then no longer the mean of
- * their steps. The correction takes one more copy of the tensor, and is in no saved state. A reset, a load and a
- * goss_mix_mean in place drop it.
- *
- * Call it on all ranks, right after the registration. Errors: ARGUMENT (the tensor has been pushed, pulled or loaded),
- * UNSUPPORTED (another method). */
-GOSS_API goss_status goss_tensor_correct_drift(goss_tensor* tensor);
-
 /* Sets *weight to this rank's push-sum weight w, or to 1 under a method without weights. All weights sum to the number
  * of ranks, if the weights in flight and the weights lost with failed ranks are counted. A step of the optimiser counts
  * in proportion to w, so divide the step by w (docs/gossip.md). Local, but under late= it waits for the round. */

@@ -404,10 +404,6 @@ goss_status goss_mix_in_place(goss_tensor* tensor) {
   });
 }
 
-goss_status goss_tensor_correct_drift(goss_tensor* tensor) {
-  return guard([&] { idle_tensor(tensor).correct_drift(); });
-}
-
 goss_status goss_mix_due(const goss_tensor* tensor, int* due) {
   return guard([&] {
     TensorSlot& slot = slot_of(tensor);

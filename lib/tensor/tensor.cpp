@@ -2,7 +2,6 @@
 
 #include "compress/kernels/kernels.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
-#include "lib/gossip/registry.hpp"
 #include "lib/gossip/survivors_sum.hpp"
 #include "lib/outer/fragments.hpp"
 #include "lib/plan/tensor_memory.hpp"
@@ -190,18 +189,8 @@ void Tensor::prepare_mailbox() {
                               .answers = Tag::of_call(Tag::id_of(name()), number + 1),
                               .random = plan_.random().at(0).own,
                               .means = team().observations->means,
-                              .log = team().log,
-                              .corrects_drift = corrects_drift_});
+                              .log = team().log});
   });
-}
-
-void Tensor::correct_drift() {
-  if (!std::holds_alternative<PairwiseAverages>(find_gossip_method(team().config.mixing).kind))
-    fail(Status::unsupported, "'", name(), "' cannot correct drift under mixing=", team().config.mixing,
-         ": set mixing=pairwise");
-  if (mailbox_ && !corrects_drift_)
-    fail(Status::argument, "'", name(), "' is in use: call goss_tensor_correct_drift right after its registration");
-  corrects_drift_ = true;
 }
 
 // These calls have no numbers, since ranks push and pull as often as they like.

@@ -107,8 +107,6 @@ class Tensor {
 
   /// Must be called before push() and pull(). Throws like prepare_gossip().
   void prepare_mailbox();
-  /// See goss_tensor_correct_drift().
-  void correct_drift();
   Task push(const CallData& model);
   Task pull(const CallData& model, int& messages);
   /// What goss_mix_mean asks of the mailbox: to begin no exchange, to add the unpulled ones to the model, or to pull
@@ -160,7 +158,6 @@ class Tensor {
   std::string algorithms_of_fragments_;  // describing_ guards this text, which is empty before the first mix.
   std::unique_ptr<Asynchronous> mailbox_;
   bool is_mailbox_open_ = false;
-  bool corrects_drift_ = false;
 };
 
 }  // namespace gossamer

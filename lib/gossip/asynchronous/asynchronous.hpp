@@ -79,7 +79,6 @@ struct AsynchronousSetup {
   RandomStream random;                      ///< this rank's own, for the choice of neighbours
   const std::atomic<std::uint32_t>& means;  ///< that the communicator has taken; outlives the object made
   Log log{0, LogLevel::error};
-  bool corrects_drift = false;  ///< See goss_tensor_correct_drift().
 };
 
 /// What the configured gossip method does without rounds: pairwise averages, or else push-sum. Throws `argument` if the

@@ -5,7 +5,6 @@
 
 #include "lib/engine/buffer.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
-#include "lib/gossip/asynchronous/drift_correction.hpp"
 #include "lib/gossip/asynchronous/trailing_steps.hpp"
 
 namespace gossamer {
@@ -23,8 +22,6 @@ namespace gossamer {
 ///
 /// An exchange that takes much longer than the last ones is *set aside*: it may end at any time, and the rank goes on
 /// with its other neighbours. Both partners move by the difference of the same two models, so the mean stays.
-///
-/// A DriftCorrection, if there is one, adds to each push's step.
 ///
 /// A rank that waits for a mean tells its neighbours, who pass that on. So all ranks know which steps are
 /// TrailingSteps.
@@ -45,9 +42,7 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   [[nodiscard]] bool is_exchanging() const noexcept override { return open_exchanges_ > 0; }
   [[nodiscard]] const State& state() const noexcept override { return state_; }
   void restore(const State& state) noexcept override;
-  [[nodiscard]] std::size_t memory_bytes() const noexcept override {
-    return 4 * bytes_ + trailing_.memory_bytes() + (correction_ ? correction_->memory_bytes() : 0);
-  }
+  [[nodiscard]] std::size_t memory_bytes() const noexcept override { return 4 * bytes_ + trailing_.memory_bytes(); }
 
   bool on_progress() override;
 
@@ -93,11 +88,6 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   };
 
   void forget_before_restore();
-  void add_change(Bytes more, double factor);
-  [[nodiscard]] MutableBytes model_in(const MessageBuffer& message) const noexcept {
-    return message.bytes().first(bytes_);
-  }
-  [[nodiscard]] DriftCorrection::Summary summary_in(const MessageBuffer& message) const noexcept;
   void listen(Neighbour& neighbour);
   void say(int rank, WordSlot& slot, Verb verb);
   [[nodiscard]] std::uint32_t awaited_mean() const noexcept;
@@ -120,13 +110,11 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   RandomStream random_;  // for the choice of neighbours
   const std::atomic<std::uint32_t>& means_;
   DType dtype_;
-  std::size_t bytes_;          // of a model
-  std::size_t message_bytes_;  // The summary of a drift correction follows the model.
+  std::size_t bytes_;  // of a model
   std::deque<Neighbour> neighbours_;
   Buffer own_;            // the caller's model at the last push or pull
   MessageBuffer change_;  // what exchanges have added since; it has values only if has_change_
   TrailingSteps trailing_;
-  std::optional<DriftCorrection> correction_;
   bool has_change_ = false;
   std::vector<const std::byte*> summands_ = {nullptr, nullptr};  // on_progress() must not allocate
   bool begun_ = false;                                           // own_ has a model

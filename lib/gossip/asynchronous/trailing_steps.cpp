@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cmath>
-#include <functional>
 #include <numbers>
 #include <numeric>
 #include <utility>
@@ -12,12 +11,13 @@
 namespace gossamer {
 namespace {
 
+constexpr std::size_t kMostSamples = 1024;
 constexpr std::uint64_t kStepsOfDrift = 16;
-constexpr std::size_t kCounts = 2;  // The summands are steps_, trailing_, undone_, and the drift.
+constexpr std::size_t kCounts = 2;  // The summands are steps_, trailing_, the sample of undo_, and the drift.
 
 /// One element from each of equally long stretches. A fixed stride might meet only one column of a matrix.
 std::vector<std::size_t> places_among(std::size_t count) {
-  std::vector<std::size_t> places(std::min(count, TrailingSteps::kMaxSamples));
+  std::vector<std::size_t> places(std::min(count, kMostSamples));
   for (std::size_t i = 0; i < places.size(); ++i) {
     const std::size_t first = i * count / places.size();
     const std::size_t end = (i + 1) * count / places.size();
@@ -47,36 +47,30 @@ std::vector<double> TrailingSteps::sample_of(Bytes values) const {
 
 void TrailingSteps::add(MutableBytes before, Bytes after, std::uint32_t awaited) {
   if (std::exchange(awaited_, awaited) != awaited) settle();
-  last_step_ = sample_of(after);
-  std::ranges::transform(last_step_, sample_of(before), last_step_.begin(), std::minus());
   if (awaited == 0) {
-    for (std::size_t i = 0; i < drift_.size(); ++i) drift_[i] += (last_step_[i] - drift_[i]) / kStepsOfDrift;
+    const std::vector<double> from = sample_of(before);
+    const std::vector<double> to = sample_of(after);
+    for (std::size_t i = 0; i < drift_.size(); ++i) drift_[i] += (to[i] - from[i] - drift_[i]) / kStepsOfDrift;
     ++steps_;
     return;
   }
   kernels::add_scaled(dtype_, before, after, -1);
   if (trailing_++ == 0) {
     std::ranges::copy(before, undo_.bytes().begin());
-    undone_.assign(places_.size(), 0);
   } else {
     kernels::add_scaled(dtype_, undo_.bytes(), before, 1);
   }
-  std::ranges::transform(undone_, last_step_, undone_.begin(), std::minus());
-}
-
-void TrailingSteps::add_correction(Bytes correction, double share) {
-  if (trailing_ > 0 && share > 0) kernels::add_scaled(dtype_, undo_.bytes(), correction, -share);
 }
 
 std::size_t TrailingSteps::count_of_summands(const Shape& shape) noexcept {
-  return kCounts + 2 * std::min(shape.count(), kMaxSamples);
+  return kCounts + 2 * std::min(shape.count(), kMostSamples);
 }
 
 /// The drift counts most for the ranks that ended first.
 void TrailingSteps::write_summands(std::span<double> out) const {
   out[0] = static_cast<double>(steps_);
   out[1] = static_cast<double>(trailing_);
-  if (trailing_ > 0) std::ranges::copy(undone_, out.subspan(kCounts).begin());
+  if (trailing_ > 0) std::ranges::copy(sample_of(undo()), out.subspan(kCounts).begin());
   const double weight = steps_ < kStepsOfDrift ? 0 : 1 / (1 + out[1]);
   std::ranges::transform(drift_, out.last(drift_.size()).begin(), [&](double each) { return weight * each; });
 }

@@ -16,15 +16,11 @@ namespace gossamer {
 /// the recent steps of the ranks that wait. A sample of the elements is enough for that.
 class TrailingSteps {
  public:
-  static constexpr std::size_t kMaxSamples = 1024;
-
   explicit TrailingSteps(const Shape& shape);
 
   /// Notes the step from `before` to `after`, and overwrites `before`. `awaited` is the number of the mean that a rank
   /// waits for, or 0.
   void add(MutableBytes before, Bytes after, std::uint32_t awaited);
-  /// Notes that the last step also adds this share of a DriftCorrection. Undoing the step undoes that, too.
-  void add_correction(Bytes correction, double share);
 
   /// How many numbers a rank gives to share_to_drop().
   [[nodiscard]] static std::size_t count_of_summands(const Shape& shape) noexcept;
@@ -37,20 +33,14 @@ class TrailingSteps {
   /// From now on the trailing steps count as ordinary ones.
   void settle() noexcept { trailing_ = 0; }
 
-  [[nodiscard]] std::vector<double> sample_of(Bytes values) const;
-  /// The sample of this rank's usual step of late.
-  [[nodiscard]] std::span<const double> drift() const noexcept { return drift_; }
-  /// The sample of its last step.
-  [[nodiscard]] std::span<const double> last_step() const noexcept { return last_step_; }
-
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return undo_.bytes().size(); }
 
  private:
+  [[nodiscard]] std::vector<double> sample_of(Bytes values) const;
+
   DType dtype_;
   std::vector<std::size_t> places_;  // of the sample's elements
   std::vector<double> drift_;        // a moving average of the sample's steps that did not trail
-  std::vector<double> last_step_;
-  std::vector<double> undone_;  // the sample of what would undo the trailing steps without their corrections
   Buffer undo_;
   std::uint64_t steps_ = 0;  // that did not trail
   std::uint64_t trailing_ = 0;

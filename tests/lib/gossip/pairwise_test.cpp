@@ -5,13 +5,10 @@
 #include <atomic>
 #include <cmath>
 #include <cstddef>
-#include <functional>
 #include <limits>
-#include <optional>
 #include <thread>
 #include <vector>
 
-#include "lib/api/guard.hpp"
 #include "tests/lib/gossip/push_pull.hpp"
 
 namespace gossamer::test::pairwise_test {
@@ -24,48 +21,6 @@ double sum_of(const std::vector<std::vector<float>>& models, std::size_t i) {
   double sum = 0;
   for (const std::vector<float>& model : models) sum += static_cast<double>(model[i]);
   return sum;
-}
-
-/// A rank's step of an element from its value, or nothing if the rank stalls in this turn.
-using Step = std::function<std::optional<float>(int rank, int turn, std::size_t element, float value)>;
-
-/// Returns the mean of the models after each turn. All exchanges of a turn end before the next turn begins.
-std::vector<std::vector<double>> means_of_training(int ranks, std::size_t count, bool corrects, int turns,
-                                                   const Step& step) {
-  ThreadGroup group(ranks);
-  std::vector<std::vector<float>> models(static_cast<std::size_t>(ranks), std::vector<float>(count));
-  std::vector<std::vector<double>> means;
-  run_ranks(ranks, [&](int rank) {
-    const CommHandle comm = make_comm(group, rank, "transport=inproc mixing=pairwise topology=complete");
-    const TensorHandle tensor = make_tensor(comm.get(), "w", {count}, "identity");
-    if (corrects) ok(goss_tensor_correct_drift(tensor.get()), "goss_tensor_correct_drift");
-    std::vector<float>& model = models[static_cast<std::size_t>(rank)];
-    pull(tensor.get(), model);
-    for (int turn = 0; turn < turns; ++turn) {
-      group.barrier();
-      if (step(rank, turn, 0, 0)) {
-        for (std::size_t i = 0; i < count; ++i) model[i] += step(rank, turn, i, model[i]).value_or(0);
-        push(tensor.get(), model);
-      }
-      for (int pass = 0; pass < 2; ++pass) {  // The inviter's exchange may end before its partner's.
-        while (slot_of(tensor.get()).tensor->mailbox()->is_exchanging()) std::this_thread::yield();
-        group.barrier();
-      }
-      pull(tensor.get(), model);
-      group.barrier();
-      if (rank != 0) continue;
-      means.emplace_back();
-      for (std::size_t i = 0; i < count; ++i) means.back().push_back(sum_of(models, i) / ranks);
-    }
-    group.barrier();
-  });
-  return means;
-}
-
-double distance(const std::vector<double>& left, const std::vector<double>& right) {
-  double squares = 0;
-  for (std::size_t i = 0; i < left.size(); ++i) squares += (left[i] - right[i]) * (left[i] - right[i]);
-  return std::sqrt(squares);
 }
 
 }  // namespace
@@ -296,55 +251,6 @@ TEST_CASE("pairwise: after a reset the next call's model counts, not the one bef
     expect(model[2] == 0.5F, "the mean of 0 and 1 is ", model[2]);
     group.barrier();
   });
-}
-
-TEST_CASE("pairwise: corrected ranks stay at the optimum of all data while a rank stalls, and stop with their steps") {
-  constexpr std::size_t kCount = 211;
-  constexpr int kStall = 300;
-  constexpr int kReturn = 360;
-  constexpr int kLastStep = 400;
-  for (const int ranks : {3, 7}) {
-    INFO(ranks, " ranks");
-    // Each rank descends a parabola of its own. The sum of any parabolas has its minimum at the mean of theirs.
-    std::vector<std::vector<float>> minima;
-    for (int rank = 0; rank < ranks; ++rank) minima.push_back(normal_values(kSeed, rank, 0, kCount));
-    std::vector<double> of_all, of_others;
-    for (std::size_t i = 0; i < kCount; ++i) {
-      of_all.push_back(sum_of(minima, i) / ranks);
-      of_others.push_back((sum_of(minima, i) - minima[0][i]) / (ranks - 1));
-    }
-    const Step step = [&](int rank, int turn, std::size_t i, float value) -> std::optional<float> {
-      if (rank == 0 && turn >= kStall && turn < kReturn) return std::nullopt;
-      return turn >= kLastStep ? 0 : 0.1F * (minima[static_cast<std::size_t>(rank)][i] - value);
-    };
-    const double forgetting = distance(of_all, of_others);
-    CHECK(distance(means_of_training(ranks, kCount, false, kReturn, step).back(), of_all) > 0.9 * forgetting);
-    const auto means = means_of_training(ranks, kCount, true, kLastStep + 50, step);
-    CHECK(distance(means[kStall - 1], of_all) < 0.02 * forgetting);
-    CHECK(distance(means[kReturn - 1], of_all) < 0.25 * forgetting);
-    CHECK(distance(means[kLastStep - 1], of_all) < 0.25 * forgetting);
-    CHECK(distance(means.back(), means[kLastStep]) < 1e-3 * forgetting);
-  }
-}
-
-TEST_CASE("pairwise: ranks whose steps agree get no correction, however far one of them lags") {
-  const Step step = [](int rank, int turn, std::size_t i, float) -> std::optional<float> {
-    if (rank == 2 ? turn < 30 : turn >= 40) return std::nullopt;
-    return i % 2 == 0 ? static_cast<float>(1 + rank) : -1.0F;
-  };
-  const std::vector<double> mean = means_of_training(3, 5, true, 70, step).back();
-  CHECK(distance(mean, {80, -40, 80, -40, 80}) < 1e-3);
-}
-
-TEST_CASE("pairwise: a drift correction is refused under other methods, and for a tensor in use") {
-  ThreadGroup alone(1);
-  const CommHandle of_push_sum = make_comm(alone, 0, "transport=inproc");
-  CHECK(goss_tensor_correct_drift(make_tensor(of_push_sum.get(), "w", {3}, "identity").get()) == GOSS_ERR_UNSUPPORTED);
-  const CommHandle comm = make_comm(alone, 0, "transport=inproc mixing=pairwise");
-  const TensorHandle tensor = make_tensor(comm.get(), "w", {3}, "identity");
-  std::vector<float> model(3);
-  push(tensor.get(), model);
-  CHECK(goss_tensor_correct_drift(tensor.get()) == GOSS_ERR_ARGUMENT);
 }
 
 TEST_CASE("pairwise: rounds, directed graphs, codecs, staleness and NaN are refused") {

@@ -848,9 +848,6 @@ class Tensor(Closing):
     def _mix_in_place(self) -> None:
         self._comm._check(library.goss_mix_in_place(self._handle))
 
-    def _correct_drift(self) -> None:
-        self._comm._check(library.goss_tensor_correct_drift(self._handle))
-
     def _save(self, room: Room) -> Any:
         return saved_by(lambda *place: self._comm._check(library.goss_tensor_save(self._handle, *place)), room)
 

@@ -64,8 +64,6 @@ class PairwiseSteps(GossipSteps):
 
     def _register(self) -> None:
         super()._register()
-        for vector in self._vectors:
-            vector.tensor._correct_drift()
         if self._moment_sums is not None:  # From now on this rank replies.
             self._moment_sums.pull(as_bfloat16(self._moments.zeros()))
 

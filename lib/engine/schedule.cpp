@@ -21,7 +21,7 @@ constexpr auto kSilence = std::chrono::milliseconds(20);
 
 }  // namespace
 
-Schedule::Schedule(Clock::duration patience) noexcept : patience_(patience), limit_(kMostUnderWay) {}
+Schedule::Schedule(Clock::duration patience) : patience_(patience), limit_(kMostUnderWay) {}
 
 bool Schedule::is_far() const noexcept {
   return round_trip_ > limits::kFar;

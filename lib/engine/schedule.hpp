@@ -81,7 +81,7 @@ class Schedule {
     TolerantWait arrival_;
   };
 
-  explicit Schedule(Clock::duration patience) noexcept;
+  explicit Schedule(Clock::duration patience);
 
   /// To be called every few milliseconds. `silent`: no message has moved since the last time.
   void check(Clock::time_point now, bool silent) noexcept;

@@ -173,7 +173,9 @@ def reals(tensors: Iterable[torch.Tensor]) -> list[torch.Tensor]:
     """`real` of each, for work under `torch.no_grad`. That needs no new object for a plain tensor."""
     import torch
 
-    plain = torch.Tensor, torch.nn.Parameter
+    plain, tensors = {torch.Tensor, torch.nn.Parameter}, list(tensors)
+    if plain.issuperset(map(type, tensors)) and not any(map(torch.Tensor.is_complex, tensors)):
+        return tensors
     return [each if type(each) in plain and not each.is_complex() else real(each) for each in tensors]
 
 

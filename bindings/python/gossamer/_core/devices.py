@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from typing import Any, Optional
 
 from .errors import refuse
+from .states import ask_for_huge_pages
 
 
 def accelerator_of(device: Any) -> Any:
@@ -83,7 +84,9 @@ def host_memory(shape: Sequence[int], dtype: Any, device: Any) -> Any:
     if device.type != "cpu":
         with on_device(device), contextlib.suppress(RuntimeError):
             return torch.empty(shape, dtype=dtype, device="cpu", pin_memory=True)
-    return torch.empty(shape, dtype=dtype, device="cpu")
+    memory = torch.empty(shape, dtype=dtype, device="cpu")
+    ask_for_huge_pages(memory.data_ptr(), memory.numel() * memory.element_size())
+    return memory
 
 
 class Staged:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import operator
 import warnings
 from collections.abc import Iterator
 from typing import NamedTuple, Optional
@@ -13,16 +14,18 @@ from .._checks.replicas import fingerprint, has_values, piece_length, real
 from .._core.errors import refuse
 from .layers import Layers
 from .optimisers import Optimisers, parameters_of, steps_in_place
+from .selection import requires_grad
 
 _SAMPLED = 1024  # elements of one parameter
 _MOST_UNDONE = 3  # exchanges in a row
 _FIRST_COMPARED = 4096  # elements, in which nearly all tensors show that they are no masters
+_NARROW = frozenset([torch.float16, torch.bfloat16])
 
 Pairs = list[tuple[torch.Tensor, torch.Tensor]]  # of a parameter and its master
 
 
 def _is_narrow(tensor: torch.Tensor) -> bool:
-    return tensor.dtype in (torch.float16, torch.bfloat16)
+    return tensor.dtype in _NARROW
 
 
 def _is_wide(value: object) -> bool:
@@ -100,8 +103,7 @@ class MasterWeights:
     def writing(self) -> Iterator[Pairs]:
         """Around all that may write into the module. The pairs that the yielded list has at the end get an update."""
         masters = self._masters()
-        trained = [each for each in self._parameters() if each.requires_grad]
-        sampled = max(trained, key=torch.numel, default=None)
+        sampled = max(filter(requires_grad, self._parameters()), key=torch.numel, default=None)
         before = None if sampled is None else _sample_of(sampled)
         try:
             yield masters
@@ -146,7 +148,10 @@ class MasterWeights:
         return list(self._layers.parameters().values())
 
     def _halves(self) -> list[torch.Tensor]:
-        return [each for each in self._parameters() if _is_narrow(each) and has_values(each)]
+        parameters = self._parameters()
+        if _NARROW.isdisjoint(map(operator.attrgetter("dtype"), parameters)):
+            return []
+        return [each for each in parameters if _is_narrow(each) and has_values(each)]
 
     def _has_owners(self) -> bool:
         return not set(map(id, self._optimisers.parameters())).isdisjoint(map(id, self._parameters()))

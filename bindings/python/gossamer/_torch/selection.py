@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import functools
+import itertools
+import operator
 from collections.abc import Iterable, Sequence
-from typing import Any, Optional
+from typing import Any, NamedTuple, Optional
 
 import torch
 from torch.utils.hooks import unserializable_hook
@@ -12,6 +14,10 @@ from torch.utils.hooks import unserializable_hook
 from .._checks.replicas import form_of, has_values
 from .._core.errors import refuse
 from .layers import Layers, Tensors
+
+# Each step asks every parameter, and `map` does that without a line of Python.
+requires_grad = operator.attrgetter("requires_grad")
+_type_and_shape = operator.attrgetter("dtype", "shape")
 
 
 def expect_known(module: torch.nn.Module, local: Sequence[str]) -> None:
@@ -40,6 +46,15 @@ def shared_among(module: torch.nn.Module, local: Sequence[str], named: Iterable[
     return {name: each for name, each in named if not (name in ignored or f"{name}.".startswith(parts))}
 
 
+class _Wanted(NamedTuple):
+    """A selection, and all that it depends on."""
+
+    parameters: Tensors
+    of_layers: Tensors
+    staying: Tensors
+    flags: tuple[list[bool], set[str]]  #: which parameters require gradients, and which names are ignored
+
+
 class Selection:
     """A parameter is exchanged while it is trained. `requires_grad` alone does not tell: a GAN freezes its critic in
     every step. So a parameter stays in the selection until it has rested, and a frozen parameter enters the selection
@@ -53,6 +68,7 @@ class Selection:
         self._staying: Tensors = {}  # They are selected even while they are frozen.
         self._watched: dict[int, tuple[torch.Tensor, Any]] = {}  # frozen parameters with their hooks, by their ids
         self._with_gradients: set[int] = set()  # Their ids, if they have had a gradient since the last look.
+        self._wanted: Optional[_Wanted] = None
         self.take_stock()
 
     def take_stock(self) -> None:
@@ -61,7 +77,7 @@ class Selection:
         if not self.parameters:
             refuse("the module has no parameters that require gradients, and that are not local")
         self._staying = dict(self.parameters)
-        self._forms = {name: (each.dtype, each.shape) for name, each in self.parameters.items()}
+        self._forms = {name: _type_and_shape(each) for name, each in self.parameters.items()}
         self._all = {id(each): (each, each.shape) for each in self.present().values()}  # the frozen ones, too
 
     def present(self) -> Tensors:
@@ -83,7 +99,13 @@ class Selection:
         return {name: each for name, each in self._layers.parameters().items() if each.requires_grad}
 
     def wanted(self) -> Tensors:
-        return self._wanted_among(self.present())
+        """The caller must not change the result."""
+        of_layers, last = self._layers.parameters(), self._wanted
+        present = itertools.chain(of_layers.values(), self._outside.values())
+        flags = list(map(requires_grad, present)), _ignored_by(self._layers.module)
+        if last is None or last.of_layers is not of_layers or last.staying is not self._staying or last.flags != flags:
+            last = self._wanted = _Wanted(self._wanted_among(self.present()), of_layers, self._staying, flags)
+        return last.parameters
 
     def _wanted_among(self, present: Tensors) -> Tensors:
         staying, named = self._staying, present.items()
@@ -106,14 +128,17 @@ class Selection:
 
     def change(self) -> Optional[str]:
         """The first change since the parameters were registered, in words."""
+        now = self.wanted()
+        forms = dict(zip(now, map(_type_and_shape, now.values())))
+        if forms == self._forms and all(map(operator.is_, now.values(), self.parameters.values())):
+            return None
         present = self.present()
-        now = self._wanted_among(present)
         for name in {**self.parameters, **now}:
             if name in self.parameters and present.get(name, self.parameters[name]) is not self.parameters[name]:
                 return f"'{name}' was replaced"
             if name not in now or name not in self.parameters:
                 return f"'{name}' was {'added or unfrozen' if name in now else 'removed or frozen'}"
-            if (now[name].dtype, now[name].shape) != self._forms[name]:
+            if forms[name] != self._forms[name]:
                 return f"'{name}' was cast or resized to {form_of(now[name])}"
         return None
 
@@ -131,14 +156,17 @@ class Selection:
         """Selects the frozen parameters that have had a gradient since the last call, and returns their names."""
         seen, self._with_gradients = self._with_gradients, set()
         trained = {name: each for name, each in self.present().items() if id(each) in seen} if seen else {}
-        self._staying = self.shared({**self._staying, **trained}.items())
+        staying = self.shared({**self._staying, **trained}.items())
+        if trained or len(staying) < len(self._staying):
+            self._staying = staying
         self.watch_frozen()
         return set(trained)
 
     def watch_frozen(self) -> None:
         """A parameter takes a hook only while it requires gradients, but keeps the hook while it is frozen."""
-        present = self.present().items()
-        unwatched = {name: each for name, each in present if not (each.requires_grad or id(each) in self._watched)}
+        present = self.present()
+        new = set(map(id, itertools.filterfalse(requires_grad, present.values()))) - self._watched.keys()
+        unwatched = {name: each for name, each in present.items() if id(each) in new} if new else {}
         for parameter in self._frozen_among(unwatched).values():
             can_learn = (parameter.is_floating_point() or parameter.is_complex()) and not parameter.is_inference()
             if can_learn and id(parameter) not in self._watched:

@@ -4,6 +4,7 @@ result that the host reads makes it wait for the device."""
 from __future__ import annotations
 
 import collections
+import operator
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -12,6 +13,7 @@ import torch
 from .._checks.replicas import is_finite, reals
 
 _MAX_ELEMENTS = 1 << 18  # of a stack of several tensors
+_form_of = operator.attrgetter("shape", "dtype", "device")
 
 
 @torch.no_grad()
@@ -19,9 +21,10 @@ def stacks(tensors: Mapping[str, torch.Tensor]) -> Iterator[tuple[list[str], tor
     """Yields stacks with the names along their first dimension. A tensor that is large, or slow to copy, is a stack by
     itself, which is no copy."""
     alike: dict[tuple[Any, ...], dict[str, torch.Tensor]] = collections.defaultdict(dict)
-    for name, values in zip(tensors, reals(tensors.values())):
-        alike[values.shape, values.is_contiguous(), values.dtype, values.device][name] = values
-    for (shape, is_contiguous, *_), named in alike.items():
+    every = reals(tensors.values())
+    for name, values, kind in zip(tensors, every, zip(map(_form_of, every), map(torch.Tensor.is_contiguous, every))):
+        alike[kind][name] = values
+    for ((shape, *_), is_contiguous), named in alike.items():
         count = max(_MAX_ELEMENTS // max(shape.numel(), 1), 1) if is_contiguous else 1
         names, rows = list(named), list(named.values())
         for start in range(0, len(names), count):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import operator
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple, Optional
 
@@ -47,7 +48,7 @@ def _copy_each(targets: list[torch.Tensor], sources: list[torch.Tensor]) -> None
 
 
 def _await_devices_of(tensors: Iterable[torch.Tensor]) -> None:
-    for device in {each.device for each in tensors}:
+    for device in set(map(operator.attrgetter("device"), tensors)):
         await_device(device)
 
 

@@ -82,7 +82,7 @@ class SharedMoments:
 
     def _arrays(self, writes: bool) -> Iterator[tuple[int, Moments, float]]:
         for number, values, correction in self._moments.each(writes=writes):
-            place, (rows, columns) = view(values), self._sides[number]
+            place, (rows, columns) = values if type(values) is View else view(values), self._sides[number]
             if place.elements == rows * columns:  # The program may have resized the weight.
                 yield self._starts[number], Moments(FLOATS[place.dtype], rows, columns, place.address), correction
 

@@ -172,6 +172,7 @@ module gossamer
   public :: goss_tensor_create_sharded, goss_reduce_scatter, goss_ireduce_scatter, goss_allgather, goss_iallgather
   public :: goss_broadcast, goss_mix, goss_mix_flush, goss_push, goss_pull, goss_last_error, goss_version
   public :: goss_mix_due, goss_mix_dropped, goss_mix_steps, goss_mix_mean, goss_mix_in_place, goss_ibroadcast
+  public :: goss_tensor_correct_drift
   public :: goss_mix_moments
   public :: goss_pool_create, goss_pool_destroy, goss_pool_add, goss_pool_deal, goss_pool_ideal, goss_pool_count
   public :: goss_pool_draw, goss_pool_save, goss_pool_load
@@ -250,6 +251,11 @@ module gossamer
     integer(c_int) function goss_mix_in_place(tensor) bind(c, name="goss_mix_in_place")
       import
       type(goss_tensor), value :: tensor
+    end function
+    integer(c_int) function goss_tensor_correct_drift(tensor, learning_rate) bind(c, name="goss_tensor_correct_drift")
+      import
+      type(goss_tensor), value :: tensor
+      real(c_double), value :: learning_rate
     end function
     integer(c_int) function goss_mix_steps(tensor, steps) bind(c, name="goss_mix_steps")
       import

@@ -490,6 +490,17 @@ GOSS_API goss_status goss_push(goss_tensor* tensor, void* data);
  * Errors: TIMEOUT (under staleness=), UNSUPPORTED (the tensor has a lossy codec). */
 GOSS_API goss_status goss_pull(goss_tensor* tensor, void* data, int* messages);
 
+/* For a model that is trained under mixing=pairwise: corrects the drift towards each rank's own data, so that the ranks
+ * do not forget the data of a rank that stalls (docs/gossip.md). Each goss_push counts as a step, whose correction the
+ * next goss_pull adds. Where the ranks' steps lastingly differ, the mean of the models is then no longer the mean of
+ * their steps. The correction takes one more copy of the tensor, and is in no saved state. A reset, a load and a
+ * goss_mix_mean in place drop it.
+ *
+ * Local. Call it before the first push, and whenever the learning rate changes. Only the ratios of the rates matter,
+ * and 0, the default, corrects nothing. Errors: ARGUMENT (a rate that is negative or not finite), UNSUPPORTED (another
+ * method). */
+GOSS_API goss_status goss_tensor_correct_drift(goss_tensor* tensor, double learning_rate);
+
 /* Sets *weight to this rank's push-sum weight w, or to 1 under a method without weights. All weights sum to the number
  * of ranks, if the weights in flight and the weights lost with failed ranks are counted. A step of the optimiser counts
  * in proportion to w, so divide the step by w (docs/gossip.md). Local, but under late= it waits for the round. */

@@ -404,6 +404,10 @@ goss_status goss_mix_in_place(goss_tensor* tensor) {
   });
 }
 
+goss_status goss_tensor_correct_drift(goss_tensor* tensor, double learning_rate) {
+  return guard([&] { idle_tensor(tensor).correct_drift(learning_rate); });
+}
+
 goss_status goss_mix_due(const goss_tensor* tensor, int* due) {
   return guard([&] {
     TensorSlot& slot = slot_of(tensor);

@@ -1,7 +1,10 @@
 #include "lib/tensor/tensor.hpp"
 
+#include <cmath>
+
 #include "compress/kernels/kernels.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
+#include "lib/gossip/registry.hpp"
 #include "lib/gossip/survivors_sum.hpp"
 #include "lib/outer/fragments.hpp"
 #include "lib/plan/tensor_memory.hpp"
@@ -191,6 +194,18 @@ void Tensor::prepare_mailbox() {
                               .means = team().observations->means,
                               .log = team().log});
   });
+}
+
+void Tensor::correct_drift(double learning_rate) {
+  if (!std::holds_alternative<PairwiseAverages>(find_gossip_method(team().config.mixing).kind)) {
+    fail(Status::unsupported, "'", name(), "' cannot correct drift under mixing=", team().config.mixing,
+         ": set mixing=pairwise");
+  }
+  if (!std::isfinite(learning_rate) || learning_rate < 0)
+    fail(Status::argument, "the learning rate of '", name(), "' is ", learning_rate,
+         ": pass a finite number from 0 on");
+  prepare_mailbox();
+  mailbox_->set_learning_rate(learning_rate);
 }
 
 // These calls have no numbers, since ranks push and pull as often as they like.

@@ -107,6 +107,8 @@ class Tensor {
 
   /// Must be called before push() and pull(). Throws like prepare_gossip().
   void prepare_mailbox();
+  /// See goss_tensor_correct_drift().
+  void correct_drift(double learning_rate);
   Task push(const CallData& model);
   Task pull(const CallData& model, int& messages);
   /// What goss_mix_mean asks of the mailbox: to begin no exchange, to add the unpulled ones to the model, or to pull

@@ -324,6 +324,7 @@ static void state_of_tensors(goss_comm* comm) {
   REFUSED(goss_moments_sum(NULL, 1, NULL));
   REFUSED(goss_moments_fit(NULL, NULL, NULL, 1));
   int64_t fingerprint = 1;
+  REFUSED(goss_tensor_correct_drift(NULL, 1));
   REFUSED(goss_fingerprint(residual, 1, 8, &fingerprint));
   REFUSED(goss_fingerprint(NULL, 1, 4, &fingerprint));
   REFUSED(goss_fingerprint(residual, 1, 4, NULL));

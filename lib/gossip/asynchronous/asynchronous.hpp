@@ -39,6 +39,8 @@ class Asynchronous {
   [[nodiscard]] virtual bool awaits_neighbours(bool /*is_impatient*/) noexcept { return false; }
   /// Whether the next pull would take a message. Only for the driving thread.
   [[nodiscard]] virtual bool has_messages() const noexcept { return false; }
+  /// For methods with partners, between calls: see goss_tensor_correct_drift().
+  virtual void set_learning_rate(double /*rate*/) noexcept {}
   /// For methods with partners: this rank begins no exchange until its next push or pull, and tells all ranks that it
   /// waits for the next mean. Any thread.
   virtual void pause() noexcept {}

@@ -20,10 +20,12 @@ Pairwise::Pairwise(const AsynchronousSetup& setup)
       means_(setup.means),
       dtype_(setup.shape.dtype),
       bytes_(setup.shape.bytes()),
+      message_bytes_(bytes_ + sizeof(DriftCorrection::Summary)),
       own_(bytes_),
-      change_(engine_.memory(), bytes_),
+      change_(engine_.memory(), message_bytes_),
       trailing_(setup.shape),
-      spare_(std::make_unique<Exchange>(engine_, bytes_)) {
+      correction_(setup.shape),
+      spare_(std::make_unique<Exchange>(engine_, message_bytes_)) {
   for (const int rank : neighbours_of(topology_, engine_.rank(), &Neighbourhood::in))
     neighbours_.emplace_back(engine_, rank);
 }
@@ -39,6 +41,13 @@ void Pairwise::forget_before_restore() {
   begun_ = has_change_ = false;
   exchanges_ = 0;
   trailing_.settle();
+  correction_.reset();
+}
+
+void Pairwise::add_change(Bytes more, double factor) {
+  if (more.empty() || factor == 0) return;
+  if (!std::exchange(has_change_, true)) std::ranges::fill(change_.bytes(), std::byte{0});
+  kernels::add_scaled(dtype_, model_in(change_), more, factor);
 }
 
 // ---- Calls ----------------------------------------------------------------------------------------------------------
@@ -50,7 +59,11 @@ void Pairwise::open() {
 
 Task Pairwise::push(Call& call, Bytes model) {
   forget_before_restore();
-  if (begun_) trailing_.add(own_.bytes(), model, awaited_mean());
+  if (begun_) {
+    correction_.add_step(trailing_.add(own_.bytes(), model, awaited_mean()), learning_rate_);
+    add_change(correction_.values(), learning_rate_);
+    trailing_.add_correction(correction_.values(), learning_rate_);
+  }
   std::ranges::copy(model, own_.bytes().begin());
   begun_ = true;
   is_paused_ = false;
@@ -77,7 +90,7 @@ void Pairwise::offer(Bytes model) {
 }
 
 void Pairwise::add_unpulled(MutableBytes model) const {
-  if (has_change_) kernels::add_scaled(dtype_, model, change_.bytes(), 1);
+  if (has_change_) kernels::add_scaled(dtype_, model, model_in(change_), 1);
 }
 
 void Pairwise::pause() noexcept {
@@ -86,10 +99,7 @@ void Pairwise::pause() noexcept {
 }
 
 void Pairwise::drop_trailing_steps(double share) {
-  if (share > 0 && !trailing_.undo().empty()) {
-    if (!std::exchange(has_change_, true)) std::ranges::fill(change_.bytes(), std::byte{0});
-    kernels::add_scaled(dtype_, change_.bytes(), trailing_.undo(), share);
-  }
+  add_change(trailing_.undo(), share);
   trailing_.settle();
 }
 
@@ -130,7 +140,7 @@ void Pairwise::set_slow_exchange_aside() {
                 " s, and takes no part in the gossip meanwhile. The next flush will wait for that rank");
     }
     if (exchange->is_set_aside || (exchange->is_swapping && is_swap_aside) || neighbours_.size() == 1) continue;
-    spare_ = std::make_unique<Exchange>(engine_, bytes_);
+    spare_ = std::make_unique<Exchange>(engine_, message_bytes_);
     exchange->is_set_aside = true;
   }
 }
@@ -223,7 +233,9 @@ void Pairwise::begin_swap(Neighbour& partner) {
   // Halves travel, since their difference is the move, and cannot overflow.
   summands_.assign({own_.bytes().data(), change_.bytes().data()});
   summands_.resize(has_change_ ? 2 : 1);
-  kernels::sum(dtype_, summands_, 0.5, swap.sent.bytes(), nullptr);
+  kernels::sum(dtype_, summands_, 0.5, model_in(swap.sent), nullptr);
+  const DriftCorrection::Summary summary = correction_.begin_exchange();
+  std::memcpy(&swap.sent.bytes()[bytes_], &summary, sizeof summary);
   swap.sending.send(partner.rank, models_.from_rank(Phase::push, engine_.rank()), swap.sent.bytes(), traffic_);
 }
 
@@ -231,18 +243,26 @@ void Pairwise::begin_swap(Neighbour& partner) {
 bool Pairwise::end_swap(Neighbour& partner) {
   Exchange& swap = *partner.exchange;
   if (!swap.is_swapping || swap.sending.under_way() || swap.receiving.under_way()) return false;
-  if (!arrived_whole(swap.receiving, partner.rank, bytes_)) return false;
-  kernels::add_scaled(dtype_, swap.received.bytes(), swap.sent.bytes(), -1);
+  if (!arrived_whole(swap.receiving, partner.rank, message_bytes_)) return false;
+  const MutableBytes move = model_in(swap.received);
+  kernels::add_scaled(dtype_, move, model_in(swap.sent), -1);
+  correction_.end_exchange(summary_in(swap.sent), summary_in(swap.received), move);
   if (!std::exchange(has_change_, true)) {
     std::swap(change_, swap.received);
   } else {
-    kernels::add_scaled(dtype_, change_.bytes(), swap.received.bytes(), 1);
+    kernels::add_scaled(dtype_, model_in(change_), move, 1);
   }
-  traffic_.received += bytes_;
+  traffic_.received += message_bytes_;
   ++exchanges_;
   usual_ = std::max<Seconds>(Clock::now() - swap.since, usual_ / 2);
   end_exchange(partner);
   return true;
+}
+
+DriftCorrection::Summary Pairwise::summary_in(const MessageBuffer& message) const noexcept {
+  DriftCorrection::Summary summary;
+  std::memcpy(&summary, &message.bytes()[bytes_], sizeof summary);
+  return summary;
 }
 
 /// The other neighbours can still be invited. False: there was nothing to do.
@@ -252,7 +272,7 @@ bool Pairwise::leave_if_lost(Neighbour& partner) {
   if (!partner.is_lost() && !is_lost(exchange.sending) && !is_lost(exchange.receiving) && !engine_.failed(partner.rank))
     return false;
   if (exchange.is_swapping && !exchange.is_set_aside) {  // The endpoint may still use the buffers.
-    spare_ = std::make_unique<Exchange>(engine_, bytes_);
+    spare_ = std::make_unique<Exchange>(engine_, message_bytes_);
     exchange.is_set_aside = true;
   }
   end_exchange(partner);

@@ -5,6 +5,7 @@
 
 #include "lib/engine/buffer.hpp"
 #include "lib/gossip/asynchronous/asynchronous.hpp"
+#include "lib/gossip/asynchronous/drift_correction.hpp"
 #include "lib/gossip/asynchronous/trailing_steps.hpp"
 
 namespace gossamer {
@@ -23,6 +24,8 @@ namespace gossamer {
 /// An exchange that takes much longer than the last ones is *set aside*: it may end at any time, and the rank goes on
 /// with its other neighbours. Both partners move by the difference of the same two models, so the mean stays.
 ///
+/// A DriftCorrection adds to each push's step, once the caller has named its learning rate.
+///
 /// A rank that waits for a mean tells its neighbours, who pass that on. So all ranks know which steps are
 /// TrailingSteps.
 class Pairwise final : public Asynchronous, public ProgressHandler {
@@ -32,6 +35,7 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   void open() override;
   Task push(Call& call, Bytes model) override;
   Task pull(Call& call, MutableBytes model, int& messages) override;
+  void set_learning_rate(double rate) noexcept override { learning_rate_ = rate; }
   void pause() noexcept override;
   void write_trailing_summands(std::span<double> out) const override { trailing_.write_summands(out); }
   void drop_trailing_steps(double share) override;
@@ -42,7 +46,9 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   [[nodiscard]] bool is_exchanging() const noexcept override { return open_exchanges_ > 0; }
   [[nodiscard]] const State& state() const noexcept override { return state_; }
   void restore(const State& state) noexcept override;
-  [[nodiscard]] std::size_t memory_bytes() const noexcept override { return 4 * bytes_ + trailing_.memory_bytes(); }
+  [[nodiscard]] std::size_t memory_bytes() const noexcept override {
+    return 4 * bytes_ + trailing_.memory_bytes() + correction_.memory_bytes();
+  }
 
   bool on_progress() override;
 
@@ -88,6 +94,11 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   };
 
   void forget_before_restore();
+  void add_change(Bytes more, double factor);
+  [[nodiscard]] MutableBytes model_in(const MessageBuffer& message) const noexcept {
+    return message.bytes().first(bytes_);
+  }
+  [[nodiscard]] DriftCorrection::Summary summary_in(const MessageBuffer& message) const noexcept;
   void listen(Neighbour& neighbour);
   void say(int rank, WordSlot& slot, Verb verb);
   [[nodiscard]] std::uint32_t awaited_mean() const noexcept;
@@ -110,11 +121,14 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   RandomStream random_;  // for the choice of neighbours
   const std::atomic<std::uint32_t>& means_;
   DType dtype_;
-  std::size_t bytes_;  // of a model
+  std::size_t bytes_;          // of a model
+  std::size_t message_bytes_;  // The summary of a drift correction follows the model.
   std::deque<Neighbour> neighbours_;
   Buffer own_;            // the caller's model at the last push or pull
   MessageBuffer change_;  // what exchanges have added since; it has values only if has_change_
   TrailingSteps trailing_;
+  DriftCorrection correction_;
+  double learning_rate_ = 0;
   bool has_change_ = false;
   std::vector<const std::byte*> summands_ = {nullptr, nullptr};  // on_progress() must not allocate
   bool begun_ = false;                                           // own_ has a model

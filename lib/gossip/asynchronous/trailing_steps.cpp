@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <functional>
 #include <numbers>
 #include <numeric>
 #include <utility>
@@ -11,13 +12,12 @@
 namespace gossamer {
 namespace {
 
-constexpr std::size_t kMostSamples = 1024;
 constexpr std::uint64_t kStepsOfDrift = 16;
-constexpr std::size_t kCounts = 2;  // The summands are steps_, trailing_, the sample of undo_, and the drift.
+constexpr std::size_t kCounts = 2;  // The summands are steps_, trailing_, undone_, and the drift.
 
 /// One element from each of equally long stretches. A fixed stride might meet only one column of a matrix.
 std::vector<std::size_t> places_among(std::size_t count) {
-  std::vector<std::size_t> places(std::min(count, kMostSamples));
+  std::vector<std::size_t> places(std::min(count, TrailingSteps::kMaxSamples));
   for (std::size_t i = 0; i < places.size(); ++i) {
     const std::size_t first = i * count / places.size();
     const std::size_t end = (i + 1) * count / places.size();
@@ -45,32 +45,39 @@ std::vector<double> TrailingSteps::sample_of(Bytes values) const {
   return {sample.begin(), sample.end()};
 }
 
-void TrailingSteps::add(MutableBytes before, Bytes after, std::uint32_t awaited) {
+std::vector<double> TrailingSteps::add(MutableBytes before, Bytes after, std::uint32_t awaited) {
   if (std::exchange(awaited_, awaited) != awaited) settle();
+  std::vector<double> step = sample_of(after);
+  std::ranges::transform(step, sample_of(before), step.begin(), std::minus());
   if (awaited == 0) {
-    const std::vector<double> from = sample_of(before);
-    const std::vector<double> to = sample_of(after);
-    for (std::size_t i = 0; i < drift_.size(); ++i) drift_[i] += (to[i] - from[i] - drift_[i]) / kStepsOfDrift;
+    for (std::size_t i = 0; i < drift_.size(); ++i) drift_[i] += (step[i] - drift_[i]) / kStepsOfDrift;
     ++steps_;
-    return;
+    return step;
   }
   kernels::add_scaled(dtype_, before, after, -1);
   if (trailing_++ == 0) {
     std::ranges::copy(before, undo_.bytes().begin());
+    undone_.assign(places_.size(), 0);
   } else {
     kernels::add_scaled(dtype_, undo_.bytes(), before, 1);
   }
+  std::ranges::transform(undone_, step, undone_.begin(), std::minus());
+  return step;
+}
+
+void TrailingSteps::add_correction(Bytes correction, double factor) {
+  if (trailing_ > 0 && !correction.empty()) kernels::add_scaled(dtype_, undo_.bytes(), correction, -factor);
 }
 
 std::size_t TrailingSteps::count_of_summands(const Shape& shape) noexcept {
-  return kCounts + 2 * std::min(shape.count(), kMostSamples);
+  return kCounts + 2 * std::min(shape.count(), kMaxSamples);
 }
 
 /// The drift counts most for the ranks that ended first.
 void TrailingSteps::write_summands(std::span<double> out) const {
   out[0] = static_cast<double>(steps_);
   out[1] = static_cast<double>(trailing_);
-  if (trailing_ > 0) std::ranges::copy(sample_of(undo()), out.subspan(kCounts).begin());
+  if (trailing_ > 0) std::ranges::copy(undone_, out.subspan(kCounts).begin());
   const double weight = steps_ < kStepsOfDrift ? 0 : 1 / (1 + out[1]);
   std::ranges::transform(drift_, out.last(drift_.size()).begin(), [&](double each) { return weight * each; });
 }

@@ -16,11 +16,15 @@ namespace gossamer {
 /// the recent steps of the ranks that wait. A sample of the elements is enough for that.
 class TrailingSteps {
  public:
+  static constexpr std::size_t kMaxSamples = 1024;
+
   explicit TrailingSteps(const Shape& shape);
 
   /// Notes the step from `before` to `after`, and overwrites `before`. `awaited` is the number of the mean that a rank
-  /// waits for, or 0.
-  void add(MutableBytes before, Bytes after, std::uint32_t awaited);
+  /// waits for, or 0. Returns the step's sample.
+  std::vector<double> add(MutableBytes before, Bytes after, std::uint32_t awaited);
+  /// Notes that the last step also adds `factor` times a DriftCorrection. Undoing the step undoes that, too.
+  void add_correction(Bytes correction, double factor);
 
   /// How many numbers a rank gives to share_to_drop().
   [[nodiscard]] static std::size_t count_of_summands(const Shape& shape) noexcept;
@@ -41,6 +45,7 @@ class TrailingSteps {
   DType dtype_;
   std::vector<std::size_t> places_;  // of the sample's elements
   std::vector<double> drift_;        // a moving average of the sample's steps that did not trail
+  std::vector<double> undone_;       // the sample of what would undo the trailing steps without their corrections
   Buffer undo_;
   std::uint64_t steps_ = 0;  // that did not trail
   std::uint64_t trailing_ = 0;

@@ -5,10 +5,14 @@
 #include <atomic>
 #include <cmath>
 #include <cstddef>
+#include <functional>
 #include <limits>
+#include <map>
+#include <optional>
 #include <thread>
 #include <vector>
 
+#include "lib/api/guard.hpp"
 #include "tests/lib/gossip/push_pull.hpp"
 
 namespace gossamer::test::pairwise_test {
@@ -21,6 +25,50 @@ double sum_of(const std::vector<std::vector<float>>& models, std::size_t i) {
   double sum = 0;
   for (const std::vector<float>& model : models) sum += static_cast<double>(model[i]);
   return sum;
+}
+
+/// A rank's step of an element from its value, at a learning rate of 1, or nothing if the rank stalls in this turn.
+using Step = std::function<std::optional<float>(int rank, int turn, std::size_t element, float value)>;
+using Rate = std::function<double(int turn)>;
+
+/// Returns the mean of the models after each turn. All exchanges of a turn end before the next turn begins.
+std::vector<std::vector<double>> means_of_training(int ranks, std::size_t count, bool corrects, int turns,
+                                                   const Rate& rate, const Step& step) {
+  ThreadGroup group(ranks);
+  std::vector<std::vector<float>> models(static_cast<std::size_t>(ranks), std::vector<float>(count));
+  std::vector<std::vector<double>> means;
+  run_ranks(ranks, [&](int rank) {
+    const CommHandle comm = make_comm(group, rank, "transport=inproc mixing=pairwise topology=complete");
+    const TensorHandle tensor = make_tensor(comm.get(), "w", {count}, "identity");
+    std::vector<float>& model = models[static_cast<std::size_t>(rank)];
+    pull(tensor.get(), model);
+    for (int turn = 0; turn < turns; ++turn) {
+      group.barrier();
+      if (step(rank, turn, 0, 0)) {
+        for (std::size_t i = 0; i < count; ++i)
+          model[i] += static_cast<float>(rate(turn)) * step(rank, turn, i, model[i]).value_or(0);
+        if (corrects) ok(goss_tensor_correct_drift(tensor.get(), rate(turn)), "goss_tensor_correct_drift");
+        push(tensor.get(), model);
+      }
+      for (int pass = 0; pass < 2; ++pass) {  // The inviter's exchange may end before its partner's.
+        while (slot_of(tensor.get()).tensor->mailbox()->is_exchanging()) std::this_thread::yield();
+        group.barrier();
+      }
+      pull(tensor.get(), model);
+      group.barrier();
+      if (rank != 0) continue;
+      means.emplace_back();
+      for (std::size_t i = 0; i < count; ++i) means.back().push_back(sum_of(models, i) / ranks);
+    }
+    group.barrier();
+  });
+  return means;
+}
+
+double distance(const std::vector<double>& left, const std::vector<double>& right) {
+  double squares = 0;
+  for (std::size_t i = 0; i < left.size(); ++i) squares += (left[i] - right[i]) * (left[i] - right[i]);
+  return std::sqrt(squares);
 }
 
 }  // namespace
@@ -251,6 +299,85 @@ TEST_CASE("pairwise: after a reset the next call's model counts, not the one bef
     expect(model[2] == 0.5F, "the mean of 0 and 1 is ", model[2]);
     group.barrier();
   });
+}
+
+TEST_CASE("pairwise: corrected ranks stay at the optimum of all data while a rank stalls, and stop with their steps") {
+  constexpr std::size_t kCount = 211;
+  constexpr int kStall = 300;
+  constexpr int kReturn = 360;
+  constexpr int kLastStep = 400;
+  for (const int ranks : {3, 7}) {
+    INFO(ranks, " ranks");
+    // Each rank descends a parabola of its own. The sum of any parabolas has its minimum at the mean of theirs.
+    std::vector<std::vector<float>> minima;
+    for (int rank = 0; rank < ranks; ++rank) minima.push_back(normal_values(kSeed, rank, 0, kCount));
+    std::vector<double> of_all, of_others;
+    for (std::size_t i = 0; i < kCount; ++i) {
+      of_all.push_back(sum_of(minima, i) / ranks);
+      of_others.push_back((sum_of(minima, i) - minima[0][i]) / (ranks - 1));
+    }
+    const Step step = [&](int rank, int turn, std::size_t i, float value) -> std::optional<float> {
+      if (rank == 0 && turn >= kStall && turn < kReturn) return std::nullopt;
+      return minima[static_cast<std::size_t>(rank)][i] - value;
+    };
+    const Rate rate = [](int turn) { return turn < kLastStep ? 0.1 : 0; };
+    const double forgetting = distance(of_all, of_others);
+    CHECK(distance(means_of_training(ranks, kCount, false, kReturn, rate, step).back(), of_all) > 0.9 * forgetting);
+    const auto means = means_of_training(ranks, kCount, true, kLastStep + 50, rate, step);
+    CHECK(distance(means[kStall - 1], of_all) < 0.02 * forgetting);
+    CHECK(distance(means[kReturn - 1], of_all) < 0.25 * forgetting);
+    CHECK(distance(means[kLastStep - 1], of_all) < 0.25 * forgetting);
+    CHECK(distance(means.back(), means[kLastStep]) < 1e-3 * forgetting);
+  }
+}
+
+TEST_CASE("pairwise: a correction keeps the optimum where one rank outweighs the others, under any schedule") {
+  constexpr int kTurns = 600;
+  const Step step = [](int rank, int, std::size_t, float value) { return (rank == 3 ? 9.0F : 0.0F) - value; };
+  const Rate falling = [](int turn) { return 0.1 * std::min(1.0, 2.0 * (kTurns - turn) / kTurns); };
+  const Rate restarting = [](int turn) { return turn < 200 || turn >= 400 ? 0.1 : 1e-12; };
+  const Rate warming_up = [](int turn) { return 1e-9 + 0.1 * turn / kTurns; };
+  for (const Rate& rate : {falling, restarting, warming_up}) {
+    const auto means = means_of_training(4, 3, true, kTurns, rate, step);
+    for (int turn = kTurns / 2; turn < kTurns; turn += 10) {
+      CHECK(distance(means[static_cast<std::size_t>(turn)], {2.25, 2.25, 2.25}) < 0.05);
+    }
+  }
+}
+
+TEST_CASE("pairwise: ranks whose steps differ only by noise get no correction, however far one of them lags") {
+  constexpr std::size_t kCount = 1009;
+  constexpr int kRanks = 3;
+  constexpr int kTurns = 200;
+  const auto stalls = [](int rank, int turn) { return rank == 2 && turn % 100 >= 70; };
+  for (const float common : {0.0F, 0.25F, 5.0F}) {
+    std::map<std::pair<int, int>, std::vector<float>> noise;
+    std::vector<double> mean_of_steps(kCount);
+    for (int rank = 0; rank < kRanks; ++rank) {
+      for (int turn = 0; turn < kTurns; ++turn) {
+        const std::vector<float>& own = noise[{rank, turn}] = normal_values(kSeed + 1000 * turn, rank, 0, kCount);
+        for (std::size_t i = 0; i < kCount && !stalls(rank, turn); ++i) mean_of_steps[i] += (common + own[i]) / kRanks;
+      }
+    }
+    const Step step = [&](int rank, int turn, std::size_t i, float) -> std::optional<float> {
+      if (stalls(rank, turn)) return std::nullopt;
+      return common + noise.at({rank, turn})[i];
+    };
+    const auto means = means_of_training(
+        kRanks, kCount, true, kTurns, [](int) { return 1; }, step);
+    CHECK(distance(means.back(), mean_of_steps) < 1e-5 * distance(mean_of_steps, std::vector<double>(kCount)));
+  }
+}
+
+TEST_CASE("pairwise: a drift correction is refused under other methods, and for a rate that is none") {
+  ThreadGroup alone(1);
+  const CommHandle of_push_sum = make_comm(alone, 0, "transport=inproc");
+  const TensorHandle pushed = make_tensor(of_push_sum.get(), "w", {3}, "identity");
+  CHECK(goss_tensor_correct_drift(pushed.get(), 1) == GOSS_ERR_UNSUPPORTED);
+  const CommHandle comm = make_comm(alone, 0, "transport=inproc mixing=pairwise");
+  const TensorHandle tensor = make_tensor(comm.get(), "w", {3}, "identity");
+  for (const double rate : {-1.0, std::nan(""), std::numeric_limits<double>::infinity()})
+    CHECK(goss_tensor_correct_drift(tensor.get(), rate) == GOSS_ERR_ARGUMENT);
 }
 
 TEST_CASE("pairwise: rounds, directed graphs, codecs, staleness and NaN are refused") {

@@ -848,6 +848,9 @@ class Tensor(Closing):
     def _mix_in_place(self) -> None:
         self._comm._check(library.goss_mix_in_place(self._handle))
 
+    def _correct_drift(self, learning_rate: float) -> None:
+        self._comm._check(library.goss_tensor_correct_drift(self._handle, learning_rate))
+
     def _save(self, room: Room) -> Any:
         return saved_by(lambda *place: self._comm._check(library.goss_tensor_save(self._handle, *place)), room)
 

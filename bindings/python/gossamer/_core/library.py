@@ -83,6 +83,7 @@ goss_status goss_imix(goss_tensor* tensor, void* data, goss_request** request);
 goss_status goss_mix_flush(goss_tensor* tensor);
 goss_status goss_mix_mean(goss_tensor* tensor, const void* model, void* mean);
 goss_status goss_mix_in_place(goss_tensor* tensor);
+goss_status goss_tensor_correct_drift(goss_tensor* tensor, double learning_rate);
 goss_status goss_config_for_gossip(const char* config, char* text, size_t capacity);
 goss_status goss_mix_dropped(goss_comm* comm, int* dropped);
 goss_status goss_mix_due(const goss_tensor* tensor, int* due);

@@ -271,6 +271,9 @@ class ModuleWeights(Weights):
         self.optimisers.find_owners(self.parameters.values())
         self.optimisers.clear_moments()
 
+    def learning_rate(self) -> float:
+        return self.optimisers.highest_learning_rate()
+
     def second_moments(self) -> AdamMoments:
         return self._moments
 

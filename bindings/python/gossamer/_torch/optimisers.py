@@ -55,6 +55,10 @@ class Optimisers:
     def parameters(self) -> list[torch.Tensor]:
         return [each for optimiser in self for each in parameters_of(optimiser)]
 
+    def highest_learning_rate(self) -> float:
+        """Of all groups at present. It is 0 if none has a rate."""
+        return max((float(group.get("lr") or 0) for optimiser in self for group in optimiser.param_groups), default=0)
+
     def others(self) -> list[torch.optim.Optimizer]:
         """Searches the process for optimisers that are not known yet."""
         known = {id(each.param_groups) for each in self}  # A wrapper has the groups of the optimiser inside it.

@@ -92,7 +92,9 @@ class PairwiseSteps(GossipSteps):
         self._made += 1
         if not self._weights.have_changed():
             self._pull()
+            rate = self._weights.learning_rate()
             for vector in self._vectors:
+                vector.tensor._correct_drift(rate)
                 vector.tensor.push(vector.values)
 
     def _end_exchanges(self) -> None:

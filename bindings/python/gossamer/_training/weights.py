@@ -84,6 +84,10 @@ class Weights(abc.ABC):
     def second_moments(self) -> SecondMoments:
         """Of the registered weights."""
 
+    def learning_rate(self) -> float:
+        """The optimiser's present one, or 0 if that is unknown."""
+        return 0
+
     def keep_spare_buffers(self) -> None:  # noqa: B027
         """Under gossip, before each exchange of finite weights."""
 

@@ -205,7 +205,7 @@ void Tensor::correct_drift(double learning_rate) {
     fail(Status::argument, "the learning rate of '", name(), "' is ", learning_rate,
          ": pass a finite number from 0 on");
   prepare_mailbox();
-  mailbox_->set_learning_rate(learning_rate);
+  allocating_for(name(), shape(), [&] { mailbox_->set_learning_rate(learning_rate); });
 }
 
 // These calls have no numbers, since ranks push and pull as often as they like.

@@ -40,7 +40,7 @@ class Asynchronous {
   /// Whether the next pull would take a message. Only for the driving thread.
   [[nodiscard]] virtual bool has_messages() const noexcept { return false; }
   /// For methods with partners, between calls: see goss_tensor_correct_drift().
-  virtual void set_learning_rate(double /*rate*/) noexcept {}
+  virtual void set_learning_rate(double /*rate*/) {}
   /// For methods with partners: this rank begins no exchange until its next push or pull, and tells all ranks that it
   /// waits for the next mean. Any thread.
   virtual void pause() noexcept {}

@@ -21,26 +21,30 @@ double agreement(const DriftCorrection::Signs& left, const DriftCorrection::Sign
   return (same - opposed) / std::max(same + opposed, 1.0);
 }
 
-/// How much better each rank's steps agree with its own earlier ones than with its partner's. On IID data that is about
-/// zero, since momentum does not carry noise across the stretch in between.
-double disagreement(const DriftCorrection::Summary& left, const DriftCorrection::Summary& right) noexcept {
-  const double own = agreement(left.recent, left.earlier) + agreement(right.recent, right.earlier);
-  const double across = agreement(left.recent, right.earlier) + agreement(right.recent, left.earlier);
-  return (own - across) / 2;
+/// How much better a rank's steps agree with its own earlier ones than with its partner's. On IID data that is about
+/// zero, since momentum does not carry noise across the stretch in between. It is zero for a rank without signs.
+double disagreement(const DriftCorrection::Summary& rank, const DriftCorrection::Summary& partner) noexcept {
+  return agreement(rank.recent, rank.earlier) - agreement(rank.recent, partner.earlier);
 }
 
 }  // namespace
 
-void DriftCorrection::add_step(std::span<const double> sample, double learning_rate) {
-  if (learning_rate == 0) return;
-  if (highest_rate_ == 0) {
-    values_.resize(bytes_);
-    stretch_.resize(sample.size());
-  }
-  highest_rate_ = std::max(highest_rate_, learning_rate);
+DriftCorrection::DriftCorrection(const Shape& shape)
+    : dtype_(shape.dtype), bytes_(shape.bytes()), stretch_(std::min(shape.count(), TrailingSteps::kMaxSamples)) {}
+
+void DriftCorrection::set_learning_rate(double rate) {
+  if (rate > 0 && values_.bytes().size() < bytes_) values_.resize(bytes_);
+  rate_ = rate;
+}
+
+double DriftCorrection::add_step(std::span<const double> sample) noexcept {
+  if (rate_ == 0) return 0;
+  highest_rate_ = std::max(highest_rate_, rate_);
+  const double share = rate_ / highest_rate_;
   std::ranges::transform(stretch_, sample, stretch_.begin(), std::plus());
-  rates_in_stretch_ += learning_rate;
+  shares_in_stretch_ += share;
   if (++steps_ % kStepsOfStretch == 0) end_stretch();
+  return share;
 }
 
 // The corrections stand in for a rank that is away, but must not do so for ever.
@@ -50,21 +54,26 @@ void DriftCorrection::end_stretch() noexcept {
     stretches_.front().rising[i] = stretch_[i] > 0;
     stretches_.front().falling[i] = std::exchange(stretch_[i], 0) < 0;
   }
-  const double kept = 1 - std::exchange(rates_in_stretch_, 0) / highest_rate_ / kStepsToForget;
+  const double kept = 1 - std::exchange(shares_in_stretch_, 0) / kStepsToForget;
   is_used_ = is_used_ && kernels::rescale(dtype_, values_.bytes(), kept);
 }
 
 DriftCorrection::Summary DriftCorrection::begin_exchange() noexcept {
-  return {steps_ - std::exchange(steps_at_exchange_, steps_), highest_rate_, stretches_.front(), stretches_.back()};
+  return {steps_ - std::exchange(steps_at_exchange_, steps_), stretches_.front(), stretches_.back()};
 }
 
-// Both partners compute the same factor. A rank that has made no step differs by its lag, and not by its data. Dividing
-// by the present learning rate would blow rounding errors up where a schedule comes near zero.
+// Both partners compute the same factor. A rank that has made no step differs by its lag, and not by its data.
 void DriftCorrection::end_exchange(const Summary& own, const Summary& theirs, Bytes move) noexcept {
-  if (own.steps == 0 || theirs.steps == 0 || disagreement(own, theirs) < kMinDisagreement) return;
+  if (own.steps == 0 || theirs.steps == 0) return;
+  if (std::min(disagreement(own, theirs), disagreement(theirs, own)) < kMinDisagreement) return;
   if (!std::exchange(is_used_, true)) std::ranges::fill(values_.bytes(), std::byte{0});
-  const auto steps = static_cast<double>(std::max(own.steps, theirs.steps));
-  kernels::add_scaled(dtype_, values_.bytes(), move, kGain / (steps * std::max(own.highest_rate, theirs.highest_rate)));
+  kernels::add_scaled(dtype_, values_.bytes(), move, kGain / static_cast<double>(std::max(own.steps, theirs.steps)));
+}
+
+// The signs stay, since a flush does not change the ranks' data.
+void DriftCorrection::reset() noexcept {
+  is_used_ = false;
+  highest_rate_ = 0;
 }
 
 }  // namespace gossamer

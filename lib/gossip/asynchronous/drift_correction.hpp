@@ -8,8 +8,8 @@
 namespace gossamer {
 
 /// A rank's control variate, as in ProxSkip (Mishchenko, Malinovsky, Stich, Richtárik, ICML 2022). Each step adds it to
-/// the model, times the learning rate, and it comes to cancel the pull of this rank's own data. So the ranks do not
-/// forget the data of a rank that stalls.
+/// the model, in proportion to the learning rate, and it comes to cancel the pull of this rank's own data. So the ranks
+/// do not forget the data of a rank that stalls.
 ///
 /// Two partners change their corrections by opposite amounts, so those of all ranks add up to about zero. Any bound
 /// that a rank sets alone would spoil that sum, and move the optimum.
@@ -23,21 +23,22 @@ class DriftCorrection {
   /// What partners tell each other with their models.
   struct Summary {
     std::uint64_t steps = 0;  ///< since the rank's last exchange began
-    double highest_rate = 0;
     Signs recent;
     Signs earlier;
   };
 
-  explicit DriftCorrection(const Shape& shape) noexcept : dtype_(shape.dtype), bytes_(shape.bytes()) {}
+  explicit DriftCorrection(const Shape& shape);
 
-  /// Counts a step with this sample. The step then adds `learning_rate` times values().
-  void add_step(std::span<const double> sample, double learning_rate);
+  /// Between steps. The first rate above 0 allocates the values.
+  void set_learning_rate(double rate);
+  /// Counts a step with this sample, and returns the share of values() that the step adds.
+  double add_step(std::span<const double> sample) noexcept;
   /// Empty as long as the correction is zero.
   [[nodiscard]] Bytes values() const noexcept { return is_used_ ? values_.bytes() : Bytes(); }
   Summary begin_exchange() noexcept;
   /// `move` is what the exchange adds to this rank's model.
   void end_exchange(const Summary& own, const Summary& theirs, Bytes move) noexcept;
-  void reset() noexcept { is_used_ = false; }
+  void reset() noexcept;
 
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return values_.bytes().size(); }
 
@@ -46,13 +47,14 @@ class DriftCorrection {
 
   DType dtype_;
   std::size_t bytes_;
-  Buffer values_;  // The first step with a learning rate allocates them.
+  Buffer values_;  // at the highest rate
   bool is_used_ = false;
-  double highest_rate_ = 0;
+  double rate_ = 0;
+  double highest_rate_ = 0;  // since the last reset
   std::uint64_t steps_ = 0;
   std::uint64_t steps_at_exchange_ = 0;
   std::vector<double> stretch_;     // the sum of the steps' samples in the present stretch of steps
-  double rates_in_stretch_ = 0;     // their sum
+  double shares_in_stretch_ = 0;    // their sum
   std::array<Signs, 3> stretches_;  // The last whole one is the first.
 };
 

@@ -60,9 +60,9 @@ void Pairwise::open() {
 Task Pairwise::push(Call& call, Bytes model) {
   forget_before_restore();
   if (begun_) {
-    correction_.add_step(trailing_.add(own_.bytes(), model, awaited_mean()), learning_rate_);
-    add_change(correction_.values(), learning_rate_);
-    trailing_.add_correction(correction_.values(), learning_rate_);
+    const double share = correction_.add_step(trailing_.add(own_.bytes(), model, awaited_mean()));
+    add_change(correction_.values(), share);
+    trailing_.add_correction(correction_.values(), share);
   }
   std::ranges::copy(model, own_.bytes().begin());
   begun_ = true;

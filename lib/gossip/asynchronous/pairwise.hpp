@@ -35,7 +35,7 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   void open() override;
   Task push(Call& call, Bytes model) override;
   Task pull(Call& call, MutableBytes model, int& messages) override;
-  void set_learning_rate(double rate) noexcept override { learning_rate_ = rate; }
+  void set_learning_rate(double rate) override { correction_.set_learning_rate(rate); }
   void pause() noexcept override;
   void write_trailing_summands(std::span<double> out) const override { trailing_.write_summands(out); }
   void drop_trailing_steps(double share) override;
@@ -128,7 +128,6 @@ class Pairwise final : public Asynchronous, public ProgressHandler {
   MessageBuffer change_;  // what exchanges have added since; it has values only if has_change_
   TrailingSteps trailing_;
   DriftCorrection correction_;
-  double learning_rate_ = 0;
   bool has_change_ = false;
   std::vector<const std::byte*> summands_ = {nullptr, nullptr};  // on_progress() must not allocate
   bool begun_ = false;                                           // own_ has a model

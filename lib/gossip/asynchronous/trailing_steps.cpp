@@ -34,7 +34,11 @@ double dot(std::span<const double> left, std::span<const double> right) noexcept
 }  // namespace
 
 TrailingSteps::TrailingSteps(const Shape& shape)
-    : dtype_(shape.dtype), places_(places_among(shape.count())), drift_(places_.size()), undo_(shape.bytes()) {}
+    : dtype_(shape.dtype),
+      places_(places_among(shape.count())),
+      drift_(places_.size()),
+      undone_(places_.size()),
+      undo_(shape.bytes()) {}
 
 std::vector<double> TrailingSteps::sample_of(Bytes values) const {
   const std::size_t size = size_of(dtype_);
@@ -57,7 +61,7 @@ std::vector<double> TrailingSteps::add(MutableBytes before, Bytes after, std::ui
   kernels::add_scaled(dtype_, before, after, -1);
   if (trailing_++ == 0) {
     std::ranges::copy(before, undo_.bytes().begin());
-    undone_.assign(places_.size(), 0);
+    std::ranges::fill(undone_, 0);
   } else {
     kernels::add_scaled(dtype_, undo_.bytes(), before, 1);
   }
@@ -65,8 +69,8 @@ std::vector<double> TrailingSteps::add(MutableBytes before, Bytes after, std::ui
   return step;
 }
 
-void TrailingSteps::add_correction(Bytes correction, double factor) {
-  if (trailing_ > 0 && !correction.empty()) kernels::add_scaled(dtype_, undo_.bytes(), correction, -factor);
+void TrailingSteps::add_correction(Bytes correction, double share) {
+  if (trailing_ > 0 && !correction.empty()) kernels::add_scaled(dtype_, undo_.bytes(), correction, -share);
 }
 
 std::size_t TrailingSteps::count_of_summands(const Shape& shape) noexcept {

@@ -23,8 +23,8 @@ class TrailingSteps {
   /// Notes the step from `before` to `after`, and overwrites `before`. `awaited` is the number of the mean that a rank
   /// waits for, or 0. Returns the step's sample.
   std::vector<double> add(MutableBytes before, Bytes after, std::uint32_t awaited);
-  /// Notes that the last step also adds `factor` times a DriftCorrection. Undoing the step undoes that, too.
-  void add_correction(Bytes correction, double factor);
+  /// Notes that the last step also adds this share of a DriftCorrection. Undoing the step undoes that, too.
+  void add_correction(Bytes correction, double share);
 
   /// How many numbers a rank gives to share_to_drop().
   [[nodiscard]] static std::size_t count_of_summands(const Shape& shape) noexcept;

@@ -349,7 +349,7 @@ TEST_CASE("pairwise: ranks whose steps differ only by noise get no correction, h
   constexpr std::size_t kCount = 1009;
   constexpr int kRanks = 3;
   constexpr int kTurns = 200;
-  const auto stalls = [](int rank, int turn) { return rank == 2 && turn % 100 >= 70; };
+  const auto stalls = [](int rank, int turn) { return rank == 2 && (turn < 60 || turn % 100 >= 80); };
   for (const float common : {0.0F, 0.25F, 5.0F}) {
     std::map<std::pair<int, int>, std::vector<float>> noise;
     std::vector<double> mean_of_steps(kCount);

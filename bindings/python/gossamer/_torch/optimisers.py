@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import gc
+import math
+import numbers
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Union
 
@@ -56,8 +58,10 @@ class Optimisers:
         return [each for optimiser in self for each in parameters_of(optimiser)]
 
     def highest_learning_rate(self) -> float:
-        """Of all groups at present. It is 0 if none has a rate."""
-        return max((float(group.get("lr") or 0) for optimiser in self for group in optimiser.param_groups), default=0)
+        """Of all groups at present. It is 0 if none has a positive number as its rate."""
+        named = (group.get("lr") for optimiser in self for group in optimiser.param_groups)
+        rates = (each.max().item() if isinstance(each, torch.Tensor) else each for each in named)
+        return max((float(each) for each in rates if isinstance(each, numbers.Real) and 0 < float(each) < math.inf), default=0)
 
     def others(self) -> list[torch.optim.Optimizer]:
         """Searches the process for optimisers that are not known yet."""

@@ -11,8 +11,9 @@ namespace {
 
 constexpr double kGain = 0.1;  // A move comes some steps late, so ProxSkip's 1 would oscillate.
 constexpr double kMinDisagreement = 0.3;
+constexpr std::uint64_t kMaxExchangesInStep = 4;  // A rank has two on average, unless it stalls.
 constexpr std::uint64_t kStepsOfStretch = 16;
-constexpr double kStepsToForget = 500;  // at the highest learning rate
+constexpr double kStepsToForget = 1000;  // at the highest learning rate
 
 /// From -1 to 1.
 double agreement(const DriftCorrection::Signs& left, const DriftCorrection::Signs& right) noexcept {
@@ -43,6 +44,7 @@ double DriftCorrection::add_step(std::span<const double> sample) noexcept {
   const double share = rate_ / highest_rate_;
   std::ranges::transform(stretch_, sample, stretch_.begin(), std::plus());
   shares_in_stretch_ += share;
+  exchanges_since_step_ = 0;
   if (++steps_ % kStepsOfStretch == 0) end_stretch();
   return share;
 }
@@ -59,15 +61,17 @@ void DriftCorrection::end_stretch() noexcept {
 }
 
 DriftCorrection::Summary DriftCorrection::begin_exchange() noexcept {
-  return {steps_ - std::exchange(steps_at_exchange_, steps_), stretches_.front(), stretches_.back()};
+  return {steps_ - std::exchange(steps_at_exchange_, steps_), ++exchanges_since_step_, stretches_.front(),
+          stretches_.back()};
 }
 
-// Both partners compute the same factor. A rank that has made no step differs by its lag, and not by its data.
+// Both partners compute the same factor. A rank that stalls differs by its lag, and not by its data.
 void DriftCorrection::end_exchange(const Summary& own, const Summary& theirs, Bytes move) noexcept {
-  if (own.steps == 0 || theirs.steps == 0) return;
+  if (std::max(own.exchanges, theirs.exchanges) > kMaxExchangesInStep) return;
   if (std::min(disagreement(own, theirs), disagreement(theirs, own)) < kMinDisagreement) return;
   if (!std::exchange(is_used_, true)) std::ranges::fill(values_.bytes(), std::byte{0});
-  kernels::add_scaled(dtype_, values_.bytes(), move, kGain / static_cast<double>(std::max(own.steps, theirs.steps)));
+  const auto steps = static_cast<double>(std::max({own.steps, theirs.steps, std::uint64_t{1}}));
+  kernels::add_scaled(dtype_, values_.bytes(), move, kGain / steps);
 }
 
 // The signs stay, since a flush does not change the ranks' data.

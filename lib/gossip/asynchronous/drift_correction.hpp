@@ -22,7 +22,8 @@ class DriftCorrection {
   };
   /// What partners tell each other with their models.
   struct Summary {
-    std::uint64_t steps = 0;  ///< since the rank's last exchange began
+    std::uint64_t steps = 0;      ///< since the rank's last exchange began
+    std::uint64_t exchanges = 0;  ///< that have begun since its last step
     Signs recent;
     Signs earlier;
   };
@@ -53,6 +54,7 @@ class DriftCorrection {
   double highest_rate_ = 0;  // since the last reset
   std::uint64_t steps_ = 0;
   std::uint64_t steps_at_exchange_ = 0;
+  std::uint64_t exchanges_since_step_ = 0;
   std::vector<double> stretch_;     // the sum of the steps' samples in the present stretch of steps
   double shares_in_stretch_ = 0;    // their sum
   std::array<Signs, 3> stretches_;  // The last whole one is the first.

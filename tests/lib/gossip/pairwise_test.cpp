@@ -31,29 +31,32 @@ double sum_of(const std::vector<std::vector<float>>& models, std::size_t i) {
 using Step = std::function<std::optional<float>(int rank, int turn, std::size_t element, float value)>;
 using Rate = std::function<double(int turn)>;
 
-/// Returns the mean of the models after each turn. All exchanges of a turn end before the next turn begins.
+/// Returns the mean of the models after each turn. The ranks push one after the other, and each exchange ends before
+/// the next push, so the threads' timing does not matter.
 std::vector<std::vector<double>> means_of_training(int ranks, std::size_t count, bool corrects, int turns,
                                                    const Rate& rate, const Step& step) {
   ThreadGroup group(ranks);
   std::vector<std::vector<float>> models(static_cast<std::size_t>(ranks), std::vector<float>(count));
+  std::vector<const Asynchronous*> mailboxes(models.size());
   std::vector<std::vector<double>> means;
   run_ranks(ranks, [&](int rank) {
     const CommHandle comm = make_comm(group, rank, "transport=inproc mixing=pairwise topology=complete");
     const TensorHandle tensor = make_tensor(comm.get(), "w", {count}, "identity");
     std::vector<float>& model = models[static_cast<std::size_t>(rank)];
     pull(tensor.get(), model);
+    const Asynchronous* const own = mailboxes[static_cast<std::size_t>(rank)] = slot_of(tensor.get()).tensor->mailbox();
     for (int turn = 0; turn < turns; ++turn) {
-      group.barrier();
-      if (step(rank, turn, 0, 0)) {
+      for (int pusher = 0; pusher < ranks; ++pusher) {
+        group.barrier();
+        if (rank != pusher || !step(rank, turn, 0, 0)) continue;
         for (std::size_t i = 0; i < count; ++i)
           model[i] += static_cast<float>(rate(turn)) * step(rank, turn, i, model[i]).value_or(0);
         if (corrects) ok(goss_tensor_correct_drift(tensor.get(), rate(turn)), "goss_tensor_correct_drift");
         push(tensor.get(), model);
+        while (own->is_exchanging()) std::this_thread::yield();
+        while (std::ranges::any_of(mailboxes, &Asynchronous::is_exchanging)) std::this_thread::yield();  // its partner
       }
-      for (int pass = 0; pass < 2; ++pass) {  // The inviter's exchange may end before its partner's.
-        while (slot_of(tensor.get()).tensor->mailbox()->is_exchanging()) std::this_thread::yield();
-        group.barrier();
-      }
+      group.barrier();
       pull(tensor.get(), model);
       group.barrier();
       if (rank != 0) continue;

@@ -20,8 +20,8 @@ import gossamer
 
 WORDS = 1000
 MODEL = bytes(100_000)
-# So few rows keep each message below 32 KiB. Of longer ones a trainer keeps as many spare blocks as were once under way,
-# which depends on chance, and would hide or feign a leak. block_cache_test.cpp has their bound.
+# So few rows keep each message below 32 KiB. Of longer ones a trainer keeps as many spare blocks as were once under
+# way, which depends on chance, and would hide or feign a leak. block_cache_test.cpp has their bound.
 CAPACITY = 8
 
 

@@ -61,7 +61,8 @@ class Optimisers:
         """Of all groups at present. It is 0 if none has a positive number as its rate."""
         named = (group.get("lr") for optimiser in self for group in optimiser.param_groups)
         rates = (each.max().item() if isinstance(each, torch.Tensor) else each for each in named)
-        return max((float(each) for each in rates if isinstance(each, numbers.Real) and 0 < float(each) < math.inf), default=0)
+        floats = (float(each) for each in rates if isinstance(each, numbers.Real))
+        return max((each for each in floats if 0 < each < math.inf), default=0)
 
     def others(self) -> list[torch.optim.Optimizer]:
         """Searches the process for optimisers that are not known yet."""

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <fcntl.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -12,6 +13,9 @@ namespace gossamer::test {
 
 /// A file in memory that takes warnings.
 struct WarningsFile {
+  /// Linux does not lock the position of such a file, so two threads could write over each other's lines.
+  WarningsFile() { fcntl(file.get(), F_SETFL, O_APPEND); }
+
   [[nodiscard]] std::string text() const {
     std::string all(10'000, '\0');
     all.resize(static_cast<std::size_t>(std::max<ssize_t>(pread(file.get(), all.data(), all.size(), 0), 0)));

@@ -31,10 +31,18 @@ double sum_of(const std::vector<std::vector<float>>& models, std::size_t i) {
 using Step = std::function<std::optional<float>(int rank, int turn, std::size_t element, float value)>;
 using Rate = std::function<double(int turn)>;
 
+struct Training {
+  int ranks;
+  std::size_t count;
+  bool corrects;
+  int turns;
+};
+
 /// Returns the mean of the models after each turn. The ranks push one after the other, and each exchange ends before
 /// the next push, so the threads' timing does not matter.
-std::vector<std::vector<double>> means_of_training(int ranks, std::size_t count, bool corrects, int turns,
-                                                   const Rate& rate, const Step& step) {
+std::vector<std::vector<double>> means_of_training(Training training, const Rate& rate, const Step& step) {
+  const int ranks = training.ranks;
+  const std::size_t count = training.count;
   ThreadGroup group(ranks);
   std::vector<std::vector<float>> models(static_cast<std::size_t>(ranks), std::vector<float>(count));
   std::vector<const Asynchronous*> mailboxes(models.size());
@@ -45,13 +53,13 @@ std::vector<std::vector<double>> means_of_training(int ranks, std::size_t count,
     std::vector<float>& model = models[static_cast<std::size_t>(rank)];
     pull(tensor.get(), model);
     const Asynchronous* const own = mailboxes[static_cast<std::size_t>(rank)] = slot_of(tensor.get()).tensor->mailbox();
-    for (int turn = 0; turn < turns; ++turn) {
+    for (int turn = 0; turn < training.turns; ++turn) {
       for (int pusher = 0; pusher < ranks; ++pusher) {
         group.barrier();
         if (rank != pusher || !step(rank, turn, 0, 0)) continue;
         for (std::size_t i = 0; i < count; ++i)
           model[i] += static_cast<float>(rate(turn)) * step(rank, turn, i, model[i]).value_or(0);
-        if (corrects) ok(goss_tensor_correct_drift(tensor.get(), rate(turn)), "goss_tensor_correct_drift");
+        if (training.corrects) ok(goss_tensor_correct_drift(tensor.get(), rate(turn)), "goss_tensor_correct_drift");
         push(tensor.get(), model);
         while (own->is_exchanging()) std::this_thread::yield();
         while (std::ranges::any_of(mailboxes, &Asynchronous::is_exchanging)) std::this_thread::yield();  // its partner
@@ -325,8 +333,8 @@ TEST_CASE("pairwise: corrected ranks stay at the optimum of all data while a ran
     };
     const Rate rate = [](int turn) { return turn < kLastStep ? 0.1 : 0; };
     const double forgetting = distance(of_all, of_others);
-    CHECK(distance(means_of_training(ranks, kCount, false, kReturn, rate, step).back(), of_all) > 0.9 * forgetting);
-    const auto means = means_of_training(ranks, kCount, true, kLastStep + 50, rate, step);
+    CHECK(distance(means_of_training({ranks, kCount, false, kReturn}, rate, step).back(), of_all) > 0.9 * forgetting);
+    const auto means = means_of_training({ranks, kCount, true, kLastStep + 50}, rate, step);
     CHECK(distance(means[kStall - 1], of_all) < 0.02 * forgetting);
     CHECK(distance(means[kReturn - 1], of_all) < 0.25 * forgetting);
     CHECK(distance(means[kLastStep - 1], of_all) < 0.25 * forgetting);
@@ -341,7 +349,7 @@ TEST_CASE("pairwise: a correction keeps the optimum where one rank outweighs the
   const Rate restarting = [](int turn) { return turn < 200 || turn >= 400 ? 0.1 : 1e-12; };
   const Rate warming_up = [](int turn) { return 1e-9 + 0.1 * turn / kTurns; };
   for (const Rate& rate : {falling, restarting, warming_up}) {
-    const auto means = means_of_training(4, 3, true, kTurns, rate, step);
+    const auto means = means_of_training({4, 3, true, kTurns}, rate, step);
     for (int turn = kTurns / 2; turn < kTurns; turn += 10) {
       CHECK(distance(means[static_cast<std::size_t>(turn)], {2.25, 2.25, 2.25}) < 0.05);
     }
@@ -367,7 +375,7 @@ TEST_CASE("pairwise: ranks whose steps differ only by noise get no correction, h
       return common + noise.at({rank, turn})[i];
     };
     const auto means = means_of_training(
-        kRanks, kCount, true, kTurns, [](int) { return 1; }, step);
+        {kRanks, kCount, true, kTurns}, [](int) { return 1; }, step);
     CHECK(distance(means.back(), mean_of_steps) < 1e-5 * distance(mean_of_steps, std::vector<double>(kCount)));
   }
 }

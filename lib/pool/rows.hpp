@@ -6,7 +6,7 @@
 #include <span>
 #include <vector>
 
-#include "lib/engine/buffer.hpp"
+#include "lib/pool/row_blocks.hpp"
 
 namespace gossamer {
 
@@ -14,14 +14,18 @@ namespace gossamer {
 /// the last, so the ranks need not tell each other how many rows will come.
 class Rows {
  public:
-  Rows(MessageMemory& memory, std::size_t row_bytes) noexcept;
+  /// `source` must outlive this object.
+  explicit Rows(RowBlocks& source) noexcept
+      : source_(&source), row_bytes_(source.row_bytes()), shift_(source.shift()) {}
+  Rows(Rows&&) noexcept = default;
+  ~Rows();
 
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
   [[nodiscard]] const std::byte* operator[](std::size_t row) const noexcept { return address_of(row); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return blocks_.size() * block_bytes(); }
 
   void append(const std::byte* row) {
-    if (size_ >> shift_ == blocks_.size()) blocks_.emplace_back(*memory_, block_bytes());
+    if (size_ >> shift_ == blocks_.size()) blocks_.emplace_back(source_->allocate());
     std::memcpy(address_of(size_++), row, row_bytes_);
   }
   void drop_last() noexcept { --size_; }
@@ -29,7 +33,7 @@ class Rows {
   [[nodiscard]] std::size_t messages() const noexcept { return (size_ >> shift_) + 1; }
   [[nodiscard]] Bytes message(std::size_t number) const noexcept;
   /// Returns the memory for the next message that arrives.
-  MutableBytes receive_buffer() { return blocks_.emplace_back(*memory_, block_bytes()).bytes(); }
+  MutableBytes receive_buffer() { return blocks_.emplace_back(source_->allocate()).bytes(); }
   /// Takes the rows of that message, and returns whether a further message follows. Throws `corrupt`.
   bool take_received(std::size_t bytes);
 
@@ -39,9 +43,9 @@ class Rows {
     return blocks_[row >> shift_].bytes().data() + (row & ((std::size_t{1} << shift_) - 1)) * row_bytes_;
   }
 
-  MessageMemory* memory_;
+  RowBlocks* source_;
   std::size_t row_bytes_;
-  int shift_;  // A block has two to this power of rows.
+  int shift_;
   std::vector<MessageBuffer> blocks_;
   std::size_t size_ = 0;
 };

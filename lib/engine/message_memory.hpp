@@ -18,7 +18,6 @@ class MessageMemory {
 
   /// Notes that the endpoint may use the block around `address` until the endpoint halts.
   void expose(const std::byte* address) noexcept;
-  [[nodiscard]] bool has_exposed_blocks() const noexcept { return any_exposed_; }
   /// Frees the block that holds `bytes`. An exposed block stays until this object is destroyed.
   void take_back(Block block, Bytes bytes) noexcept;
 

@@ -27,7 +27,7 @@ Task receive_rows(Call& call, int peer, Rows& rows) {
 }  // namespace
 
 AllToAll::AllToAll(std::vector<DealHop> hops, RandomStream random, MessageMemory& memory, std::size_t row_bytes)
-    : hops_(std::move(hops)), random_(random), blocks_(memory, row_bytes) {}
+    : hops_(std::move(hops)), random_(random), memory_(memory), row_bytes_(row_bytes) {}
 
 std::vector<int> AllToAll::peers() const {
   std::vector<int> peers;
@@ -37,8 +37,8 @@ std::vector<int> AllToAll::peers() const {
   return peers;
 }
 
-SendBuffers AllToAll::buffers_for(std::uint64_t deal, std::size_t hop) {
-  return {hops_[hop], CounterRandom(random_, deal * hops_.size() + hop), blocks_};
+SendBuffers AllToAll::buffers_for(std::uint64_t deal, std::size_t hop) const {
+  return {hops_[hop], CounterRandom(random_, deal * hops_.size() + hop), memory_, row_bytes_};
 }
 
 Task AllToAll::run(Call& call, std::uint64_t deal, SendBuffers buffers) {
@@ -58,7 +58,7 @@ Task AllToAll::exchange(Call& call, const DealHop& hop, SendBuffers& buffers) {
   arrived_.push_back(std::move(buffers.by_destination().front()));
   std::vector<Task> tasks;
   for (std::size_t to = 1; to < hop.destinations.size(); ++to) {
-    tasks.push_back(receive_rows(call, hop.destinations[to].rank, arrived_.emplace_back(blocks_)));
+    tasks.push_back(receive_rows(call, hop.destinations[to].rank, arrived_.emplace_back(memory_, row_bytes_)));
   }
   for (std::size_t to = 1; to < hop.destinations.size(); ++to) {
     tasks.push_back(send_rows(call, hop.destinations[to].rank, buffers.by_destination()[to]));

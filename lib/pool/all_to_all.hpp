@@ -15,7 +15,7 @@ class AllToAll {
   /// The ranks to which this rank sends.
   [[nodiscard]] std::vector<int> peers() const;
   /// Returns empty send buffers for the deal with this number. Any thread may call this function.
-  [[nodiscard]] SendBuffers buffers_for(std::uint64_t deal) { return buffers_for(deal, 0); }
+  [[nodiscard]] SendBuffers buffers_for(std::uint64_t deal) const { return buffers_for(deal, 0); }
   /// Every peer gets at least one message, even if that message is empty. So no rank gets more than a deal ahead of
   /// its peers, and no messages pile up.
   Task run(Call& call, std::uint64_t deal, SendBuffers buffers);
@@ -23,12 +23,13 @@ class AllToAll {
   [[nodiscard]] std::vector<Rows> take_arrived() noexcept { return std::exchange(arrived_, {}); }
 
  private:
-  [[nodiscard]] SendBuffers buffers_for(std::uint64_t deal, std::size_t hop);
+  [[nodiscard]] SendBuffers buffers_for(std::uint64_t deal, std::size_t hop) const;
   Task exchange(Call& call, const DealHop& hop, SendBuffers& buffers);
 
   std::vector<DealHop> hops_;
   RandomStream random_;
-  RowBlocks blocks_;
+  MessageMemory& memory_;
+  std::size_t row_bytes_;
   std::vector<Rows> arrived_;  // The last hop has brought these rows, by peer.
 };
 

@@ -1,10 +1,20 @@
 #include "lib/pool/rows.hpp"
 
-namespace gossamer {
+#include <bit>
 
-Rows::~Rows() {
-  for (MessageBuffer& block : blocks_) source_->take_back(std::move(block));
+namespace gossamer {
+namespace {
+
+/// Long blocks spare system calls. Short rows take most of their time in the pool, so their blocks spare memory.
+std::size_t rows_in_block(std::size_t row_bytes) noexcept {
+  const std::size_t bytes = std::clamp(1024 * row_bytes, limits::kShortMessageBytes, limits::kMessageBytes);
+  return std::bit_floor(std::max<std::size_t>(bytes / row_bytes, 1));
 }
+
+}  // namespace
+
+Rows::Rows(MessageMemory& memory, std::size_t row_bytes) noexcept
+    : memory_(&memory), row_bytes_(row_bytes), shift_(std::countr_zero(rows_in_block(row_bytes))) {}
 
 Bytes Rows::message(std::size_t number) const noexcept {
   const std::size_t bytes = std::min(size_ * row_bytes_ - number * block_bytes(), block_bytes());

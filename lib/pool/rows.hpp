@@ -6,7 +6,7 @@
 #include <span>
 #include <vector>
 
-#include "lib/pool/row_blocks.hpp"
+#include "lib/engine/buffer.hpp"
 
 namespace gossamer {
 
@@ -14,18 +14,14 @@ namespace gossamer {
 /// the last, so the ranks need not tell each other how many rows will come.
 class Rows {
  public:
-  /// `source` must outlive this object.
-  explicit Rows(RowBlocks& source) noexcept
-      : source_(&source), row_bytes_(source.row_bytes()), shift_(source.shift()) {}
-  Rows(Rows&&) noexcept = default;
-  ~Rows();
+  Rows(MessageMemory& memory, std::size_t row_bytes) noexcept;
 
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
   [[nodiscard]] const std::byte* operator[](std::size_t row) const noexcept { return address_of(row); }
   [[nodiscard]] std::size_t memory_bytes() const noexcept { return blocks_.size() * block_bytes(); }
 
   void append(const std::byte* row) {
-    if (size_ >> shift_ == blocks_.size()) blocks_.emplace_back(source_->allocate());
+    if (size_ >> shift_ == blocks_.size()) blocks_.emplace_back(*memory_, block_bytes());
     std::memcpy(address_of(size_++), row, row_bytes_);
   }
   void drop_last() noexcept { --size_; }
@@ -33,7 +29,7 @@ class Rows {
   [[nodiscard]] std::size_t messages() const noexcept { return (size_ >> shift_) + 1; }
   [[nodiscard]] Bytes message(std::size_t number) const noexcept;
   /// Returns the memory for the next message that arrives.
-  MutableBytes receive_buffer() { return blocks_.emplace_back(source_->allocate()).bytes(); }
+  MutableBytes receive_buffer() { return blocks_.emplace_back(*memory_, block_bytes()).bytes(); }
   /// Takes the rows of that message, and returns whether a further message follows. Throws `corrupt`.
   bool take_received(std::size_t bytes);
 
@@ -43,9 +39,9 @@ class Rows {
     return blocks_[row >> shift_].bytes().data() + (row & ((std::size_t{1} << shift_) - 1)) * row_bytes_;
   }
 
-  RowBlocks* source_;
+  MessageMemory* memory_;
   std::size_t row_bytes_;
-  int shift_;
+  int shift_;  // A block has two to this power of rows.
   std::vector<MessageBuffer> blocks_;
   std::size_t size_ = 0;
 };

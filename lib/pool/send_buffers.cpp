@@ -2,9 +2,10 @@
 
 namespace gossamer {
 
-SendBuffers::SendBuffers(const DealHop& hop, CounterRandom random, RowBlocks& blocks) : hop_(&hop), random_(random) {
+SendBuffers::SendBuffers(const DealHop& hop, CounterRandom random, MessageMemory& memory, std::size_t row_bytes)
+    : hop_(&hop), random_(random) {
   by_destination_.reserve(hop.destinations.size());
-  while (by_destination_.size() < hop.destinations.size()) by_destination_.emplace_back(blocks);
+  while (by_destination_.size() < hop.destinations.size()) by_destination_.emplace_back(memory, row_bytes);
 }
 
 void SendBuffers::cut_to(std::size_t size) noexcept {

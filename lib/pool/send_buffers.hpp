@@ -12,8 +12,8 @@ namespace gossamer {
 /// The rows that a rank sends in one hop. Each row gets its destination when the row is added.
 class SendBuffers {
  public:
-  /// `hop` and `blocks` must outlive this object.
-  SendBuffers(const DealHop& hop, CounterRandom random, RowBlocks& blocks);
+  /// `hop` must outlive this object.
+  SendBuffers(const DealHop& hop, CounterRandom random, MessageMemory& memory, std::size_t row_bytes);
 
   void add(const std::byte* row) {
     by_destination_[destination_of(size_)].append(row);

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "lib/config/rules.hpp"
+#include "lib/gossip/asynchronous/asynchronous.hpp"
 #include "lib/plan/plan.hpp"
 #include "lib/state/loaded_states.hpp"
 #include "lib/tensor/bucket.hpp"

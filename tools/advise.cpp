@@ -257,8 +257,8 @@ std::string loss_text(const AdviseOptions& options, const Advice& advice) {
   std::string text = sentence("models learn less from a step; docs/measurements.md has how much for every=", kUsual);
   if (advice.outer->every < kUsual) {
     return sentence(text, "\n  gain: every=", advice.outer->every, " is the lowest that this link carries. ",
-                    "With every=6, surrogates on 16 ranks had a third less error",
-                    "\n  except: ranks with classes of their own had 30 % more error; for those write every=30");
+                    "Surrogates on 16 ranks had less error with every=6 than with every=30",
+                    "\n  except: ranks with classes of their own had more error; for those write every=30");
   }
   if (advice.outer->every == kUsual) return text;
   const double longer = 100 * advice.outer_exchange.seconds / (kUsual * options.step_seconds);

@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
-# extend.sh FILE: adds the codec, topology, gossip method or transport that the C++ file defines to the library and to
+# extend.sh FILE: adds the codec, gossip method or transport that the C++ file defines to the library and to
 # its registry, and checks what the gossamer command then averages by it. GOSSAMER_BUILD names the build of the library.
 set -euo pipefail
 sources=$(dirname "$(readlink -f "$0")")/../..
-entry='^(CodecEntry|TopologyEntry|GossipMethod|TransportEntry) (\w+)_(entry|method)\(\) noexcept.*'
+entry='^(CodecEntry|GossipMethod|TransportEntry) (\w+)_(entry|method)\(\) noexcept.*'
 read -r kind name < <(sed -nE "s/$entry/\1 \2/p" "$1")
 case $kind in
   CodecEntry) registry=compress options=(--codec "$name") ;;
-  TopologyEntry) registry=topology options=(--op mix --topology "$name") ;;
   GossipMethod) registry=lib/gossip options=(--op mix --codec int8 --config "mixing=$name") ;;
   TransportEntry) registry=transport options=(--transport "$name") ;;
 esac

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "compress/kernels/half.hpp"
+#include "compress/kernels/row_kernels.hpp"
 
 namespace gossamer {
 namespace {
@@ -38,53 +39,53 @@ Folding folding_of(std::size_t rows, std::size_t columns) noexcept {
   return std::min(rows, columns) > 1 ? Folding{rows, columns, 0} : Folding{0, 0, count};
 }
 
-template <typename Real>
-std::vector<double> marginals_of(const Real* values, const Folding& folding) {
-  const auto [rows, columns, loose] = folding;
-  std::vector<double> sums(columns + rows);
-  for (std::size_t i = 0; i < rows; ++i, values += columns) {
-    for (std::size_t j = 0; j < columns; ++j) sums[j] += static_cast<double>(values[j]);
-    sums[columns + i] = std::reduce(values, values + columns, 0.0);
-  }
-  sums.insert(sums.end(), values, values + loose);
+template <typename Work>
+void with_values(const SecondMoments& moments, Work work) {
+  moments.dtype == DType::float64 ? work(static_cast<double*>(moments.values))
+                                  : work(static_cast<float*>(moments.values));
+}
+
+void* row_of(const SecondMoments& moments, std::size_t row, std::size_t columns) noexcept {
+  return static_cast<std::byte*>(moments.values) + row * columns * size_of(moments.dtype);
+}
+
+std::vector<double> marginals_of(const SecondMoments& moments) {
+  const Folding folding = folding_of(moments.rows, moments.columns);
+  const std::size_t columns = folding.columns;
+  std::vector<double> sums(columns + folding.rows + folding.loose);
+  for (std::size_t i = 0; i < folding.rows; ++i)
+    sums[columns + i] = kernels::add_row(moments.dtype, row_of(moments, i, columns), std::span(sums).first(columns));
+  with_values(moments, [&](const auto* values) {
+    std::copy_n(values + folding.rows * columns, folding.loose, sums.data() + columns + folding.rows);
+  });
   return sums;
 }
 
 /// Scales the columns and then the rows. An empty row or column gets the product of the targets. No value shrinks by
 /// more than `least_factor`, since the mean of n ranks has at least an nth of each rank's value.
-template <typename Real>
-void scale_matrix(Real* values, std::size_t columns, std::span<const double> now, std::span<const double> target,
-                  double least_factor) {
+void scale_matrix(const SecondMoments& moments, std::size_t columns, std::span<const double> now,
+                  std::span<const double> target, double least_factor) {
   const auto is_empty = [&](std::size_t k) { return now[k] <= kLeastShareOfTarget * target[k]; };
   const double total = std::reduce(target.begin(), target.begin() + static_cast<std::ptrdiff_t>(columns));
   if (total <= 0) return;
-  std::vector<double> factors(columns), shares(columns), fillings(columns), row(columns);
+  std::vector<double> factors(columns), shares(columns), fillings(columns);
   for (std::size_t j = 0; j < columns; ++j) {
     shares[j] = target[j] / total;
     factors[j] = is_empty(j) ? 0 : target[j] / now[j];
     fillings[j] = is_empty(j) ? shares[j] : 0;
   }
-  for (std::size_t k = columns; k < now.size(); ++k, values += columns) {
+  const double filled_share = std::reduce(fillings.begin(), fillings.end());
+  for (std::size_t k = columns; k < now.size(); ++k) {
+    void* const row = row_of(moments, k - columns, columns);
     const double wanted = target[k];
-    for (std::size_t j = 0; j < columns; ++j)
-      row[j] = static_cast<double>(values[j]) * factors[j] + wanted * fillings[j];
-    if (is_empty(k)) row = shares;
-    const double sum = std::reduce(row.begin(), row.end());
-    const double factor = sum > 0 ? wanted / sum : 0;
-    for (std::size_t j = 0; j < columns; ++j)
-      values[j] = static_cast<Real>(std::max(row[j] * factor, static_cast<double>(values[j]) * least_factor));
+    if (is_empty(k)) {
+      kernels::scale_row(moments.dtype, row, {factors, 0, shares, wanted, least_factor});
+      continue;
+    }
+    const double sum = kernels::weighted_row_sum(moments.dtype, row, factors) + wanted * filled_share;
+    const double scale = sum > 0 ? wanted / sum : 0;
+    kernels::scale_row(moments.dtype, row, {factors, scale, fillings, wanted * scale, least_factor});
   }
-}
-
-template <typename Work>
-auto with_values(const SecondMoments& moments, Work work) {
-  return moments.dtype == DType::float64 ? work(static_cast<double*>(moments.values))
-                                         : work(static_cast<float*>(moments.values));
-}
-
-std::vector<double> marginals_of(const SecondMoments& moments) {
-  const Folding folding = folding_of(moments.rows, moments.columns);
-  return with_values(moments, [&](auto* values) { return marginals_of(values, folding); });
 }
 
 std::vector<double> widened(std::span<const MomentSum> sums) {
@@ -137,8 +138,8 @@ void fit_to_sums(const SecondMoments& moments, std::span<const MomentSum> own, s
   }
   const Folding folding = folding_of(moments.rows, moments.columns);
   const std::size_t sides = folding.columns + folding.rows;
+  scale_matrix(moments, folding.columns, std::span(now).first(sides), std::span(target).first(sides), 1.0 / ranks);
   with_values(moments, [&]<typename Real>(Real* values) {
-    scale_matrix(values, folding.columns, std::span(now).first(sides), std::span(target).first(sides), 1.0 / ranks);
     std::ranges::transform(std::span(target).subspan(sides), values + folding.rows * folding.columns,
                            [](double each) { return static_cast<Real>(each); });
   });

@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import torch
 
 from .._checks.replicas import real, reals
-from .._core.arrays import View
-from .._training.shared_moments import SecondMoments
+from .._training.shared_moments import Found, SecondMoments
 from .layers import Tensors
 from .optimisers import Optimisers
 from .selection import Selection
 from .vectors import Masters, sides_of
 
 _MOMENTS, _LARGEST_MOMENTS = "exp_avg_sq", "max_exp_avg_sq"  # AMSGrad divides by the latter.
+_WIDE = {torch.float32: "float32", torch.float64: "float64"}  # the types that the library takes
 
 State = Mapping[str, Any]
 Written = dict[str, dict[str, str]]  # For each parameter's name, the types of its moments by their keys.
@@ -31,9 +30,8 @@ def _are_like(moments: torch.Tensor, parameter: torch.Tensor) -> bool:
     return type(moments) is torch.Tensor and moments.is_floating_point() and moments.shape == parameter.shape
 
 
-@functools.cache
 def _name_of(dtype: torch.dtype) -> str:
-    return str(dtype).removeprefix("torch.")
+    return _WIDE.get(dtype) or str(dtype).removeprefix("torch.")
 
 
 class AdamMoments(SecondMoments):
@@ -57,28 +55,28 @@ class AdamMoments(SecondMoments):
     def sides(self) -> list[tuple[int, int]]:
         return [sides_of(each, splits_stacks=False)[0] for each in self._selection.parameters.values()]
 
-    def each(self, *, writes: bool) -> Iterator[tuple[int, View, float]]:
+    def each(self, *, writes: bool) -> Iterator[Found]:
         parameters = self._selection.parameters
-        states = self._states(parameters.values())
-        kept = [number for number, (state, _) in enumerate(states) if isinstance(state.get(_MOMENTS), torch.Tensor)]
-        names, weights = list(parameters), reals(parameters.values())
-        for number, moments in zip(kept, reals(states[number][0][_MOMENTS] for number in kept)):
-            state, group = states[number]
-            moments = moments.detach() if moments.requires_grad else moments
-            if not _are_like(moments, weights[number]):
+        weights, states = reals(parameters.values()), self._states(parameters.values())
+        for number, (name, weight, (state, group)) in enumerate(zip(parameters, weights, states)):
+            moments = state.get(_MOMENTS)
+            if not isinstance(moments, torch.Tensor):
+                continue
+            if type(moments) is not torch.Tensor or moments.dtype not in _WIDE or moments.requires_grad:
+                moments = real(moments)
+            if not _are_like(moments, weight):
                 continue
             before = moments.clone() if writes and _LARGEST_MOMENTS in state else None
             values = moments
-            if not (moments.is_cpu and moments.element_size() >= 4 and moments.is_contiguous()):
+            if not (moments.dtype in _WIDE and moments.is_cpu and moments.is_contiguous()):
                 values = moments.to("cpu", torch.promote_types(moments.dtype, torch.float32)).contiguous()
-            steps = float(state.get("step", group.get("step", torch.inf)))
-            place = View(values.data_ptr(), _name_of(values.dtype), values.shape, values)
-            yield number, place, 1 - float(group["betas"][1]) ** steps
+            correction = 1 - float(group["betas"][1]) ** float(state.get("step", group.get("step", torch.inf)))
+            yield number, values.data_ptr(), _WIDE[values.dtype], values.numel(), correction
             if not writes:
                 continue
             if values is not moments:
                 moments.copy_(values)
-            written = self.written[names[number]] = {_MOMENTS: _name_of(moments.dtype)}
+            written = self.written[name] = {_MOMENTS: _name_of(moments.dtype)}
             if before is not None:
                 largest = real(state[_LARGEST_MOMENTS])
                 largest.copy_(torch.where(moments < before, largest / before * moments, largest.maximum(moments)))

@@ -8,13 +8,19 @@ import base64
 import ctypes
 import itertools
 from collections.abc import Iterator, Sequence
-from typing import Any, Optional
+from typing import Optional
 
-from .._core.arrays import FLOATS, View, view
+from .._core.arrays import FLOATS, View
 from .._core.communicator import Comm
 from .._core.errors import check
 from .._core.library import Moments, library
 from .._core.requests import Request
+
+#: A weight's number; the address, the type and the count of its moments, which are float32 or float64 in host memory;
+#: and Adam's bias correction.
+Found = tuple[int, int, str, int, float]
+
+_BYTES_OF_SUM = 2
 
 
 class SecondMoments(abc.ABC):
@@ -32,13 +38,13 @@ class SecondMoments(abc.ABC):
         """The rows and columns of each weight."""
 
     @abc.abstractmethod
-    def each(self, *, writes: bool) -> Iterator[tuple[int, Any, float]]:
-        """Yields a weight's number, its moments as float32 or float64 in host memory, and Adam's bias correction. With
-        `writes` the optimiser gets the changed values before the next weight comes."""
+    def each(self, *, writes: bool) -> Iterator[Found]:
+        """The moments stay at their address until the next ones come. With `writes` the optimiser then gets the changed
+        values."""
 
 
-def _address(sums: array.array[int], index: int = 0) -> int:
-    return sums.buffer_info()[0] + sums.itemsize * index
+def _address(sums: array.array[int]) -> int:
+    return sums.buffer_info()[0]
 
 
 def as_bfloat16(sums: array.array[int]) -> View:
@@ -51,8 +57,9 @@ class SharedMoments:
     def __init__(self, comm: Comm, moments: SecondMoments) -> None:
         self._comm = comm
         self._moments = moments
-        self._sides = list(moments.sides())
-        self._starts = list(itertools.accumulate(itertools.starmap(library.goss_moments_count, self._sides), initial=0))
+        sides = moments.sides()
+        self._arrays = [(Moments(rows=rows, columns=columns), rows * columns) for rows, columns in sides]
+        self._starts = list(itertools.accumulate(itertools.starmap(library.goss_moments_count, sides), initial=0))
         self._under_way: Optional[tuple[array.array[int], array.array[int]]] = None  # this rank's sums, and all ranks'
         self._request: Optional[Request] = None
 
@@ -67,24 +74,27 @@ class SharedMoments:
         return bool(due.value) and self._comm.size > 1
 
     def zeros(self) -> array.array[int]:
-        return array.array("H", bytes(2 * self._starts[-1]))
+        return array.array("H", bytes(_BYTES_OF_SUM * self._starts[-1]))
 
     def sums(self) -> array.array[int]:
         sums = self.zeros()
-        for start, moments, correction in self._arrays(writes=False):
-            check(library.goss_moments_sum(ctypes.byref(moments), correction, _address(sums, start)))
+        address = _address(sums)
+        for offset, moments, correction in self._each(writes=False):
+            check(library.goss_moments_sum(moments, correction, address + offset))
         return sums
 
     def fit(self, own: array.array[int], everybodys: array.array[int]) -> None:
-        for start, moments, _ in self._arrays(writes=True):
-            sums = _address(own, start), _address(everybodys, start)
-            check(library.goss_moments_fit(ctypes.byref(moments), *sums, self._comm.size))
+        mine, theirs, ranks = _address(own), _address(everybodys), self._comm.size
+        for offset, moments, _ in self._each(writes=True):
+            check(library.goss_moments_fit(moments, mine + offset, theirs + offset, ranks))
 
-    def _arrays(self, writes: bool) -> Iterator[tuple[int, Moments, float]]:
-        for number, values, correction in self._moments.each(writes=writes):
-            place, (rows, columns) = values if type(values) is View else view(values), self._sides[number]
-            if place.elements == rows * columns:  # The program may have resized the weight.
-                yield self._starts[number], Moments(FLOATS[place.dtype], rows, columns, place.address), correction
+    def _each(self, writes: bool) -> Iterator[tuple[int, int, float]]:
+        """Yields where a weight's sums begin, in bytes, the address of its goss_moments, and the bias correction."""
+        for number, address, dtype, count, correction in self._moments.each(writes=writes):
+            moments, registered_count = self._arrays[number]
+            if count == registered_count:  # The program may have resized the weight.
+                moments.dtype, moments.values = FLOATS[dtype], address
+                yield _BYTES_OF_SUM * self._starts[number], ctypes.addressof(moments), correction
 
     # ---- By an all-reduce --------------------------------------------------------------------------------------------
 

@@ -18,7 +18,7 @@ from .._core.states import StateDict, copy_of
 from .._training.local_steps import LocalSteps
 from .._training.outer_steps import outer_steps_for
 from .._training.rules import Rule, has_period
-from .._training.shared_moments import SecondMoments
+from .._training.shared_moments import Found, SecondMoments
 from .._training.tensors import Tensors
 from .._training.weights import Weights
 from ._callbacks import broadcast_variables, call_after_all_callbacks, expect_same_steps
@@ -89,7 +89,7 @@ class _AdamMoments(SecondMoments):
     def sides(self) -> list[tuple[int, int]]:
         return [_sides(each.shape) for each in self._weights]
 
-    def each(self, *, writes: bool) -> Iterator[tuple[int, Any, float]]:
+    def each(self, *, writes: bool) -> Iterator[Found]:
         optimiser = self._optimiser()
         if not (self.are_kept() and hasattr(optimiser, "_velocities")):
             return
@@ -98,7 +98,7 @@ class _AdamMoments(SecondMoments):
         for number, weight in enumerate(self._weights):
             if (velocity := velocities.get(id(weight))) is not None:
                 values = _values_of(velocity).astype("float64" if velocity.dtype == "float64" else "float32", "C")
-                yield number, values, correction
+                yield number, values.ctypes.data, values.dtype.name, values.size, correction
                 if writes:
                     velocity.assign(values)
 

@@ -13,6 +13,7 @@ from timing import TCP, Rank, Work, on_one_core, until_idle
 import gossamer.torch
 
 FIRST_STEPS = 17  # They make checks that later steps make only now and then.
+LATER_STEPS = 128  # From then on, at most one step in 16 shares Adam's moments. After 17 steps every second one does.
 
 
 class AdamWithMasters(torch.optim.Optimizer):
@@ -50,7 +51,9 @@ def swap_by_gloo(weights: Sequence[torch.Tensor], partner: int) -> Work:
     return Work(swap, 2)
 
 
-def time_steps(rank: Rank, call: str, model: torch.nn.Module, config: str, calls: int, floor: str) -> None:
+def time_steps(
+    rank: Rank, call: str, model: torch.nn.Module, config: str, calls: int, floor: str, first_steps: int = FIRST_STEPS
+) -> None:
     """A twin of the model makes the same steps without gossip, and their time does not count."""
     dist.init_process_group("gloo")
     twin = copy.deepcopy(model)
@@ -67,7 +70,7 @@ def time_steps(rank: Rank, call: str, model: torch.nn.Module, config: str, calls
             of_twin.step()
             dist.barrier()
 
-        for _ in range(FIRST_STEPS):
+        for _ in range(first_steps):
             step()
         until_idle()
         ours, alone, theirs = rank.processor_seconds(
@@ -91,3 +94,4 @@ if __name__ == "__main__":
     on_one_core(time_transformer, "`Gossip`, 14 M weights", 2, 768, torch.float32, "late=1")
     on_one_core(time_transformer, "`Gossip`, bfloat16 with masters", 2, 768, torch.bfloat16, "late=1")
     on_one_core(time_steps, "`Gossip`, LoRA, 448 tensors", lora_llama(), "late=1", 1, "AdamW")
+    on_one_core(time_steps, f"the same after {LATER_STEPS} steps", lora_llama(), "late=1", 16, "AdamW", LATER_STEPS)

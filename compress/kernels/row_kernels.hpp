@@ -17,7 +17,7 @@ double weighted_row_sum(DType type, const void* row, std::span<const double> fac
 struct RowScaling {
   std::span<const double> factors;
   double scale = 1;
-  std::span<const double> fillings;
+  std::span<const double> fillings;  ///< They are read even if their scale is 0.
   double filling_scale = 0;
   double least_factor = 0;
 };

@@ -78,13 +78,15 @@ void scale_matrix(const SecondMoments& moments, std::size_t columns, std::span<c
   for (std::size_t k = columns; k < now.size(); ++k) {
     void* const row = row_of(moments, k - columns, columns);
     const double wanted = target[k];
-    if (is_empty(k)) {
-      kernels::scale_row(moments.dtype, row, {factors, 0, shares, wanted, least_factor});
-      continue;
+    kernels::RowScaling scaling{
+        .factors = factors, .scale = 0, .fillings = shares, .filling_scale = wanted, .least_factor = least_factor};
+    if (!is_empty(k)) {
+      const double sum = kernels::weighted_row_sum(moments.dtype, row, factors) + wanted * filled_share;
+      scaling.scale = sum > 0 ? wanted / sum : 0;
+      scaling.fillings = fillings;
+      scaling.filling_scale = wanted * scaling.scale;
     }
-    const double sum = kernels::weighted_row_sum(moments.dtype, row, factors) + wanted * filled_share;
-    const double scale = sum > 0 ? wanted / sum : 0;
-    kernels::scale_row(moments.dtype, row, {factors, scale, fillings, wanted * scale, least_factor});
+    kernels::scale_row(moments.dtype, row, scaling);
   }
 }
 

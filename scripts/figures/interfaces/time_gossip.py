@@ -13,7 +13,7 @@ from timing import TCP, Rank, Work, on_one_core, until_idle
 import gossamer.torch
 
 FIRST_STEPS = 17  # They make checks that later steps make only now and then.
-LATER_STEPS = 128  # From then on, at most one step in 16 shares Adam's moments. After 17 steps every second one does.
+LATER_STEPS = 128  # From then on, at most one step in 16 shares Adam's moments. Up to step 32 every second one does.
 
 
 class AdamWithMasters(torch.optim.Optimizer):
@@ -94,4 +94,4 @@ if __name__ == "__main__":
     on_one_core(time_transformer, "`Gossip`, 14 M weights", 2, 768, torch.float32, "late=1")
     on_one_core(time_transformer, "`Gossip`, bfloat16 with masters", 2, 768, torch.bfloat16, "late=1")
     on_one_core(time_steps, "`Gossip`, LoRA, 448 tensors", lora_llama(), "late=1", 1, "AdamW")
-    on_one_core(time_steps, f"the same after {LATER_STEPS} steps", lora_llama(), "late=1", 16, "AdamW", LATER_STEPS)
+    on_one_core(time_steps, f"its mean after step {LATER_STEPS}", lora_llama(), "late=1", 16, "AdamW", LATER_STEPS)

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <numeric>
+#include <tuple>
 #include <vector>
 
 #include "tests/support/every_target.hpp"
@@ -47,17 +48,27 @@ TEST_CASE("kernels: a row of integers is summed and scaled exactly") {
   });
 }
 
-TEST_CASE("kernels: the sums of a row have the same bits on every instruction set") {
+template <typename Real>
+void check_same_bits(DType type, std::size_t count) {
+  INFO(name_of(type), " × ", count);
+  std::vector<double> fractions = integers<double>(count);
+  for (double& each : fractions) each = 1 / each;
+  const auto results = [&] {
+    std::vector<Real> row(fractions.begin(), fractions.end());
+    std::vector<double> columns = fractions;
+    const double sum = kernels::add_row(type, row.data(), columns);
+    const double weighted_sum = kernels::weighted_row_sum(type, row.data(), fractions);
+    kernels::scale_row(type, row.data(), {fractions, 0.7, columns, 0.1, 0.21});
+    return std::tuple(sum, weighted_sum, columns, row);
+  };
+  const auto first = results();
+  on_every_target([&] { CHECK(results() == first); });
+}
+
+TEST_CASE("kernels: a row of fractions gets the same bits on every instruction set") {
   for (const std::size_t count : kCounts) {
-    std::vector<double> fractions = integers<double>(count);
-    for (double& each : fractions) each = 1 / each;
-    const auto both_sums = [&] {
-      std::vector<double> columns(count);
-      return std::pair(kernels::add_row(DType::float64, fractions.data(), columns),
-                       kernels::weighted_row_sum(DType::float64, fractions.data(), fractions));
-    };
-    const std::pair<double, double> first = both_sums();
-    on_every_target([&] { CHECK(both_sums() == first); });
+    check_same_bits<float>(DType::float32, count);
+    check_same_bits<double>(DType::float64, count);
   }
 }
 

@@ -8,6 +8,7 @@ from typing import Any
 import torch
 
 from .._checks.replicas import real, reals
+from .._core.arrays import type_name
 from .._training.shared_moments import Found, SecondMoments
 from .layers import Tensors
 from .optimisers import Optimisers
@@ -15,7 +16,7 @@ from .selection import Selection
 from .vectors import Masters, sides_of
 
 _MOMENTS, _LARGEST_MOMENTS = "exp_avg_sq", "max_exp_avg_sq"  # AMSGrad divides by the latter.
-_WIDE = {torch.float32: "float32", torch.float64: "float64"}  # the types that the library takes
+_WIDE = torch.float32, torch.float64  # the types that the library takes
 
 State = Mapping[str, Any]
 Written = dict[str, dict[str, str]]  # For each parameter's name, the types of its moments by their keys.
@@ -28,10 +29,6 @@ def _is_adam(group: State) -> bool:
 def _are_like(moments: torch.Tensor, parameter: torch.Tensor) -> bool:
     """Of real tensors. Moments of a projection, or of 8 bits, stay each rank's own."""
     return type(moments) is torch.Tensor and moments.is_floating_point() and moments.shape == parameter.shape
-
-
-def _name_of(dtype: torch.dtype) -> str:
-    return _WIDE.get(dtype) or str(dtype).removeprefix("torch.")
 
 
 class AdamMoments(SecondMoments):
@@ -63,7 +60,7 @@ class AdamMoments(SecondMoments):
             if not isinstance(moments, torch.Tensor):
                 continue
             if type(moments) is not torch.Tensor or moments.dtype not in _WIDE or moments.requires_grad:
-                moments = real(moments)
+                moments = real(moments)  # It may be complex or sharded. Plain moments are spared a new object.
             if not _are_like(moments, weight):
                 continue
             before = moments.clone() if writes and _LARGEST_MOMENTS in state else None
@@ -71,16 +68,16 @@ class AdamMoments(SecondMoments):
             if not (moments.dtype in _WIDE and moments.is_cpu and moments.is_contiguous()):
                 values = moments.to("cpu", torch.promote_types(moments.dtype, torch.float32)).contiguous()
             correction = 1 - float(group["betas"][1]) ** float(state.get("step", group.get("step", torch.inf)))
-            yield number, values.data_ptr(), _WIDE[values.dtype], values.numel(), correction
+            yield number, values.data_ptr(), type_name(values.dtype), values.numel(), correction
             if not writes:
                 continue
             if values is not moments:
                 moments.copy_(values)
-            written = self.written[name] = {_MOMENTS: _name_of(moments.dtype)}
+            written = self.written[name] = {_MOMENTS: type_name(moments.dtype)}
             if before is not None:
                 largest = real(state[_LARGEST_MOMENTS])
                 largest.copy_(torch.where(moments < before, largest / before * moments, largest.maximum(moments)))
-                written[_LARGEST_MOMENTS] = _name_of(largest.dtype)
+                written[_LARGEST_MOMENTS] = type_name(largest.dtype)
 
     def counterparts(self, written: Written) -> Iterator[torch.Tensor]:
         """This rank's tensors for those that another replica has written. An optimiser may spread its state over the

@@ -39,8 +39,8 @@ class SecondMoments(abc.ABC):
 
     @abc.abstractmethod
     def each(self, *, writes: bool) -> Iterator[Found]:
-        """The moments stay at their address until the next ones come. With `writes` the optimiser then gets the changed
-        values."""
+        """An address is valid until the iterator advances. With `writes`, that is also when the optimiser gets what has
+        been written there."""
 
 
 def _address(sums: array.array[int]) -> int:

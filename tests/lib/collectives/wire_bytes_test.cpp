@@ -54,7 +54,7 @@ const std::vector<Sums>& sums() {
       {"int8:block=1000", always(12, [](std::size_t c) { return 4 * divide_up(c, 1000) + c; }), {}},
       {"int4",
        always(12,
-              [](std::size_t c) { return 4 * divide_up(c, 256) + c / 64 * 32 + std::min<std::size_t>(c % 64, 32); }),
+              [](std::size_t c) { return 12 * divide_up(c, 256) + c / 64 * 32 + std::min<std::size_t>(c % 64, 32); }),
        {}},
       {"natural", always(12, [](std::size_t c) { return c + bits(c); }), {}},
       {"natural:bits=8", always(12, [](std::size_t c) { return c; }), {}},

@@ -233,7 +233,9 @@ TEST_CASE("16-bit floats stay on the device, and get the status, bits and residu
         const goss_status status = goss_allreduce(tensor.get(), data.data(), call == 1 ? GOSS_SUM : GOSS_MEAN);
         const bool has_stayed = describe(comm.get()).find("summed on device 0") != std::string::npos;
         expect(has_stayed == (rank >= host_ranks), describe(comm.get()));
-        all[static_cast<std::size_t>(rank)].emplace_back(status, data.values(), residual_of(tensor.get(), count));
+        const bool is_lost = status == GOSS_ERR_NUMERIC && job.codec != "identity";  // as gossamer.h says of overflow
+        halves = is_lost ? std::vector<std::uint16_t>() : data.values();
+        all[static_cast<std::size_t>(rank)].emplace_back(status, halves, residual_of(tensor.get(), count));
       }
     });
     return all;

@@ -235,10 +235,12 @@ TEST_CASE("what a codec drops of the elements outside of matrices is in the resi
 
 TEST_CASE("what a codec drops of a flattened matrix arrives later, and is not flattened again") {
   const Sides model(3, {32, 32});
-  // Four bits hold these changes exactly, so only the way back from the owners loses anything.
+  // int4 holds these changes exactly, since each of its groups has the level −12. So only the way back from the owners
+  // loses anything.
   Floats change(count_in(model));
   std::mt19937_64 random(1);
-  for (std::size_t i = 0; i < change.size(); ++i) change[i] = i % 16 == 0 ? 7 : static_cast<float>(random() % 15) - 7;
+  for (std::size_t i = 0; i < change.size(); ++i)
+    change[i] = i % 256 < 8 ? -12 : 2 * static_cast<float>(random() % 11) - 10;
   Oracle oracle{model, 1, 0};
   oracle.step({change.begin(), change.end()});
   for (const std::string config : {"node=off", "node=2", "node=off every=1 late=1"}) {

@@ -9,9 +9,16 @@ import gossamer.torch
 import torch
 from gossamer._core.closing import Closing, Stateful
 
+
+def _start_torch():
+    """After a fork PyTorch rebuilds its pool of threads and autograd's engine at their first use, without a lock. The
+    ranks are threads, so that use must come before they start."""
+    torch.set_num_threads(1)
+    torch.zeros((), requires_grad=True).backward()
+
+
 torch.set_num_threads(1)
-# After a fork PyTorch makes a new pool of threads at the first use, without a lock. The ranks are threads.
-os.register_at_fork(after_in_child=lambda: torch.set_num_threads(1))
+os.register_at_fork(after_in_child=_start_torch)
 
 
 class Module(torch.nn.Module):

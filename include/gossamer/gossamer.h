@@ -1264,7 +1264,7 @@ GOSS_API goss_status goss_mix_schedule(const goss_comm* comm, uint64_t made, uin
  *
  * Errors: ARGUMENT. */
 typedef struct goss_moments {
-  goss_dtype dtype; /* GOSS_FLOAT32 or GOSS_FLOAT64 */
+  goss_dtype dtype; /* a floating-point type */
   size_t rows, columns;
   void* values; /* in host memory */
 } goss_moments;

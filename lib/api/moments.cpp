@@ -7,8 +7,6 @@ namespace {
 
 SecondMoments moments_of(const goss_moments* given) {
   const goss_moments& moments = required(given, "moments");
-  if (moments.dtype != GOSS_FLOAT32 && moments.dtype != GOSS_FLOAT64)
-    fail(Status::argument, "dtype ", static_cast<int>(moments.dtype), " is neither GOSS_FLOAT32 nor GOSS_FLOAT64");
   if (moments.rows > 0 && moments.columns > 0) required(static_cast<std::byte*>(moments.values), "values");
   return {dtype_of(moments.dtype), moments.rows, moments.columns, moments.values};
 }

@@ -8,6 +8,7 @@
 
 #include "compress/kernels/half.hpp"
 #include "compress/kernels/row_kernels.hpp"
+#include "compress/staging.hpp"
 
 namespace gossamer {
 namespace {
@@ -39,32 +40,50 @@ Folding folding_of(std::size_t rows, std::size_t columns) noexcept {
   return std::min(rows, columns) > 1 ? Folding{rows, columns, 0} : Folding{0, 0, count};
 }
 
-template <typename Work>
-void with_values(const SecondMoments& moments, Work work) {
-  moments.dtype == DType::float64 ? work(static_cast<double*>(moments.values))
-                                  : work(static_cast<float*>(moments.values));
-}
+/// Hands one row after another to the kernels. A row of 16-bit values passes through floats, which stay in the cache.
+class Rows {
+ public:
+  explicit Rows(const SecondMoments& moments) noexcept : moments_(moments) {}
 
-void* row_of(const SecondMoments& moments, std::size_t row, std::size_t columns) noexcept {
-  return static_cast<std::byte*>(moments.values) + row * columns * size_of(moments.dtype);
-}
+  /// Of what read() returns.
+  [[nodiscard]] DType type() const noexcept { return is_staged() ? DType::float32 : moments_.dtype; }
 
-std::vector<double> marginals_of(const SecondMoments& moments) {
-  const Folding folding = folding_of(moments.rows, moments.columns);
+  const void* read(std::size_t first, std::size_t count) {
+    const std::size_t size = size_of(moments_.dtype);
+    stored_ = {static_cast<std::byte*>(moments_.values) + first * size, count * size};
+    if (!is_staged()) return stored_.data();
+    floats_.resize(count);
+    stage_in(moments_.dtype, stored_, floats_);
+    return floats_.data();
+  }
+
+  /// Changes the row that was read last.
+  void scale(const kernels::RowScaling& scaling) noexcept {
+    kernels::scale_row(type(), is_staged() ? static_cast<void*>(floats_.data()) : stored_.data(), scaling);
+    if (is_staged()) stage_out(moments_.dtype, floats_, stored_);
+  }
+
+ private:
+  [[nodiscard]] bool is_staged() const noexcept { return size_of(moments_.dtype) < sizeof(float); }
+
+  SecondMoments moments_;
+  MutableBytes stored_;
+  std::vector<float> floats_;
+};
+
+std::vector<double> marginals_of(Rows& rows, const Folding& folding) {
   const std::size_t columns = folding.columns;
   std::vector<double> sums(columns + folding.rows + folding.loose);
   for (std::size_t i = 0; i < folding.rows; ++i)
-    sums[columns + i] = kernels::add_row(moments.dtype, row_of(moments, i, columns), std::span(sums).first(columns));
-  with_values(moments, [&](const auto* values) {
-    std::copy_n(values + folding.rows * columns, folding.loose, sums.data() + columns + folding.rows);
-  });
+    sums[columns + i] = kernels::add_row(rows.type(), rows.read(i * columns, columns), std::span(sums).first(columns));
+  kernels::add_row(rows.type(), rows.read(folding.rows * columns, folding.loose), std::span(sums).last(folding.loose));
   return sums;
 }
 
 /// Scales the columns and then the rows. An empty row or column gets the product of the targets. No value shrinks by
 /// more than `least_factor`, since the mean of n ranks has at least an nth of each rank's value.
-void scale_matrix(const SecondMoments& moments, std::size_t columns, std::span<const double> now,
-                  std::span<const double> target, double least_factor) {
+void scale_matrix(Rows& rows, std::size_t columns, std::span<const double> now, std::span<const double> target,
+                  double least_factor) {
   const auto is_empty = [&](std::size_t k) { return now[k] <= kLeastShareOfTarget * target[k]; };
   const double total = std::reduce(target.begin(), target.begin() + static_cast<std::ptrdiff_t>(columns));
   if (total <= 0) return;
@@ -76,17 +95,17 @@ void scale_matrix(const SecondMoments& moments, std::size_t columns, std::span<c
   }
   const double filled_share = std::reduce(fillings.begin(), fillings.end());
   for (std::size_t k = columns; k < now.size(); ++k) {
-    void* const row = row_of(moments, k - columns, columns);
+    const void* const row = rows.read((k - columns) * columns, columns);
     const double wanted = target[k];
     kernels::RowScaling scaling{
         .factors = factors, .scale = 0, .fillings = shares, .filling_scale = wanted, .least_factor = least_factor};
     if (!is_empty(k)) {
-      const double sum = kernels::weighted_row_sum(moments.dtype, row, factors) + wanted * filled_share;
+      const double sum = kernels::weighted_row_sum(rows.type(), row, factors) + wanted * filled_share;
       scaling.scale = sum > 0 ? wanted / sum : 0;
       scaling.fillings = fillings;
       scaling.filling_scale = wanted * scaling.scale;
     }
-    kernels::scale_row(moments.dtype, row, scaling);
+    rows.scale(scaling);
   }
 }
 
@@ -110,7 +129,8 @@ std::size_t count_of_sums(std::size_t rows, std::size_t columns) noexcept {
 
 void take_sums(const SecondMoments& moments, double weight, std::span<MomentSum> sums) {
   const auto narrowed = [](double each) { return float_to_bfloat16(static_cast<float>(each)); };
-  const std::vector<double> marginals = marginals_of(moments);
+  Rows rows(moments);
+  const std::vector<double> marginals = marginals_of(rows, folding_of(moments.rows, moments.columns));
   std::ranges::fill(sums, 0);
   if (!(weight > 0) || !are_sound(marginals)) return;
   sums[kWeight] = narrowed(weight);
@@ -128,7 +148,9 @@ void fit_to_sums(const SecondMoments& moments, std::span<const MomentSum> own, s
   if (!(mine[kWeight] > 0 && theirs[kWeight] > 0 && theirs[kHasValues] > 0)) return;
   const double mean = std::reduce(theirs.begin() + kHeadCount, theirs.end()) / theirs[kWeight];
   if (!(mean <= kMostSkew * std::exp2(theirs[kLogarithm] / theirs[kHasValues]))) return;
-  const std::vector<double> now = marginals_of(moments);
+  const Folding folding = folding_of(moments.rows, moments.columns);
+  Rows rows(moments);
+  const std::vector<double> now = marginals_of(rows, folding);
   if (!are_sound(now)) return;
 
   std::vector<double> target(now.size());
@@ -138,13 +160,11 @@ void fit_to_sums(const SecondMoments& moments, std::span<const MomentSum> own, s
     // What has come since then stays. What has faded since then has faded from the pooled sum, too.
     target[k] = now[k] >= then ? pooled + (now[k] - then) : pooled * now[k] / then;
   }
-  const Folding folding = folding_of(moments.rows, moments.columns);
   const std::size_t sides = folding.columns + folding.rows;
-  scale_matrix(moments, folding.columns, std::span(now).first(sides), std::span(target).first(sides), 1.0 / ranks);
-  with_values(moments, [&]<typename Real>(Real* values) {
-    std::ranges::transform(std::span(target).subspan(sides), values + folding.rows * folding.columns,
-                           [](double each) { return static_cast<Real>(each); });
-  });
+  scale_matrix(rows, folding.columns, std::span(now).first(sides), std::span(target).first(sides), 1.0 / ranks);
+  const std::span<const double> loose = std::span(target).subspan(sides);
+  rows.read(folding.rows * folding.columns, loose.size());
+  rows.scale({.factors = loose, .scale = 0, .fillings = loose, .filling_scale = 1});  // They become their targets.
 }
 
 bool are_moments_due(const GossipChoice& schedule, std::uint64_t steps) noexcept {

@@ -12,7 +12,7 @@ namespace gossamer {
 /// their gradients. So they add up the sums of the rows and columns, and each rank scales its moments to the result.
 /// docs/reference/methods/outer_steps.md has the formulas.
 struct SecondMoments {
-  DType dtype = DType::float32;  ///< float32 or float64
+  DType dtype = DType::float32;
   std::size_t rows = 0;
   std::size_t columns = 0;
   void* values = nullptr;

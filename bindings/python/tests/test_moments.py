@@ -149,6 +149,27 @@ class Optimisers(Case):
         torch.testing.assert_close(both, torch.full([4], 2.5), rtol=0.03, atol=0)
         torch.testing.assert_close(alone, torch.ones(4), rtol=0.01, atol=0)
 
+    def test_moments_of_16_bits_get_the_mean_and_those_of_8_bits_stay(self):
+        shapes = (1, 1), (1, 7), (31, 17), (2, 50_021)
+
+        def work(rank, dtype):
+            model = nn.ParameterList([torch.zeros(each) for each in shapes])
+            optimizer = torch.optim.Adam(model.parameters())
+            for each in model:
+                moments = ((1 + rank) * drawn(0, *each.shape)).to(dtype)
+                optimizer.state[each] = {"step": torch.tensor(1.0), "exp_avg_sq": moments}
+            with Gossip(model, optimizer, f"topology=complete {TCP}") as gossip:
+                gossip.step()
+            return [each.float() for each in moments_of(optimizer)]
+
+        eight_bits = [torch.float8_e4m3fn] if hasattr(torch, "float8_e4m3fn") else []
+        for dtype in torch.bfloat16, torch.float16, *eight_bits:
+            for rank, results in enumerate(self.results(Job(3, work, dtype))):
+                for shape, found in zip(shapes, results):
+                    own = ((1 + rank) * drawn(0, *shape)).to(dtype).float()
+                    wanted = own if dtype in eight_bits else 2 * drawn(0, *shape)
+                    torch.testing.assert_close(found, wanted, rtol=0.02, atol=0)
+
     def test_a_resume_keeps_its_bits_while_sums_are_under_way(self):
         def work(rank, config):
             def train(states, steps):

@@ -8,7 +8,7 @@ from typing import Any
 import torch
 
 from .._checks.replicas import real, reals
-from .._core.arrays import type_name
+from .._core.arrays import FLOATS, type_name
 from .._training.shared_moments import Found, SecondMoments
 from .layers import Tensors
 from .optimisers import Optimisers
@@ -16,7 +16,7 @@ from .selection import Selection
 from .vectors import Masters, sides_of
 
 _MOMENTS, _LARGEST_MOMENTS = "exp_avg_sq", "max_exp_avg_sq"  # AMSGrad divides by the latter.
-_WIDE = torch.float32, torch.float64  # the types that the library takes
+_TYPES = {getattr(torch, name): name for name in FLOATS}  # those that the library takes
 
 State = Mapping[str, Any]
 Written = dict[str, dict[str, str]]  # For each parameter's name, the types of its moments by their keys.
@@ -28,7 +28,7 @@ def _is_adam(group: State) -> bool:
 
 def _are_like(moments: torch.Tensor, parameter: torch.Tensor) -> bool:
     """Of real tensors. Moments of a projection, or of 8 bits, stay each rank's own."""
-    return type(moments) is torch.Tensor and moments.is_floating_point() and moments.shape == parameter.shape
+    return type(moments) is torch.Tensor and moments.dtype in _TYPES and moments.shape == parameter.shape
 
 
 class AdamMoments(SecondMoments):
@@ -59,21 +59,20 @@ class AdamMoments(SecondMoments):
             moments = state.get(_MOMENTS)
             if not isinstance(moments, torch.Tensor):
                 continue
-            if type(moments) is not torch.Tensor or moments.dtype not in _WIDE or moments.requires_grad:
+            if type(moments) is not torch.Tensor or moments.dtype not in _TYPES or moments.requires_grad:
                 moments = real(moments)  # It may be complex or sharded. Plain moments are spared a new object.
             if not _are_like(moments, weight):
                 continue
             before = moments.clone() if writes and _LARGEST_MOMENTS in state else None
-            values = moments
-            if not (moments.dtype in _WIDE and moments.is_cpu and moments.is_contiguous()):
-                values = moments.to("cpu", torch.promote_types(moments.dtype, torch.float32)).contiguous()
+            values = moments if moments.is_cpu and moments.is_contiguous() else moments.to("cpu").contiguous()
+            dtype = _TYPES[moments.dtype]
             correction = 1 - float(group["betas"][1]) ** float(state.get("step", group.get("step", torch.inf)))
-            yield number, values.data_ptr(), type_name(values.dtype), values.numel(), correction
+            yield number, values.data_ptr(), dtype, values.numel(), correction
             if not writes:
                 continue
             if values is not moments:
                 moments.copy_(values)
-            written = self.written[name] = {_MOMENTS: type_name(moments.dtype)}
+            written = self.written[name] = {_MOMENTS: dtype}
             if before is not None:
                 largest = real(state[_LARGEST_MOMENTS])
                 largest.copy_(torch.where(moments < before, largest / before * moments, largest.maximum(moments)))

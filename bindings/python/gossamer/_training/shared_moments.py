@@ -16,8 +16,8 @@ from .._core.errors import check
 from .._core.library import Moments, library
 from .._core.requests import Request
 
-#: A weight's number; the address, the type and the count of its moments, which are float32 or float64 in host memory;
-#: and Adam's bias correction.
+#: A weight's number; the address, the type and the count of its moments, which are in host memory; and
+#: Adam's bias correction.
 Found = tuple[int, int, str, int, float]
 
 _BYTES_OF_SUM = 2

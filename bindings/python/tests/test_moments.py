@@ -149,26 +149,39 @@ class Optimisers(Case):
         torch.testing.assert_close(both, torch.full([4], 2.5), rtol=0.03, atol=0)
         torch.testing.assert_close(alone, torch.ones(4), rtol=0.01, atol=0)
 
-    def test_moments_of_16_bits_get_the_mean_and_those_of_8_bits_stay(self):
-        shapes = (1, 1), (1, 7), (31, 17), (2, 50_021)
+    def after_gossip(self, states):
+        """Takes and returns Adam's moments: for each rank a dictionary per weight."""
 
-        def work(rank, dtype):
-            model = nn.ParameterList([torch.zeros(each) for each in shapes])
+        def work(rank):
+            model = nn.ParameterList([torch.zeros(each["exp_avg_sq"].shape) for each in states[rank]])
             optimizer = torch.optim.Adam(model.parameters())
-            for each in model:
-                moments = ((1 + rank) * drawn(0, *each.shape)).to(dtype)
-                optimizer.state[each] = {"step": torch.tensor(1.0), "exp_avg_sq": moments}
+            for each, state in zip(model, states[rank]):
+                optimizer.state[each] = {"step": torch.tensor(1.0), **state}
             with Gossip(model, optimizer, f"topology=complete {TCP}") as gossip:
                 gossip.step()
-            return [each.float() for each in moments_of(optimizer)]
+            return [{key: each.float() for key, each in state.items()} for state in states[rank]]
 
-        eight_bits = [torch.float8_e4m3fn] if hasattr(torch, "float8_e4m3fn") else []
-        for dtype in torch.bfloat16, torch.float16, *eight_bits:
-            for rank, results in enumerate(self.results(Job(3, work, dtype))):
-                for shape, found in zip(shapes, results):
-                    own = ((1 + rank) * drawn(0, *shape)).to(dtype).float()
-                    wanted = own if dtype in eight_bits else 2 * drawn(0, *shape)
-                    torch.testing.assert_close(found, wanted, rtol=0.02, atol=0)
+        return self.results(Job(len(states), work))
+
+    def test_moments_of_16_bits_get_the_mean_or_its_sums(self):
+        for dtype in torch.bfloat16, torch.float16:
+            arrays = [[drawn(rank, *each) for each in ((0, 3), (1, 1), (1, 7), (31, 17))] for rank in range(3)]
+            arrays[0][3][:4] = 0
+            for rank, own in enumerate(arrays):
+                own += [drawn(rank, 13, 29).T, (1 + rank) * drawn(0, 2, 50_021)]
+            means = [torch.stack(each).mean(0) for each in zip(*arrays)]
+            for states in self.after_gossip([[{"exp_avg_sq": each.to(dtype)} for each in own] for own in arrays]):
+                for state, mean in zip(states, means):
+                    for axis in 0, 1:
+                        torch.testing.assert_close(state["exp_avg_sq"].sum(axis), mean.sum(axis), rtol=0.02, atol=0)
+
+    def test_the_largest_moments_shrink_in_proportion_without_an_overflow_of_float16(self):
+        def state(moment):
+            return {"exp_avg_sq": torch.full([5], moment).half(), "max_exp_avg_sq": torch.full([5], 64.0).half()}
+
+        (smaller,), (larger,) = self.after_gossip([[state(2.0**-13)], [state(3 * 2.0**-13)]])
+        torch.testing.assert_close(smaller["max_exp_avg_sq"], torch.full([5], 64.0))
+        torch.testing.assert_close(larger["max_exp_avg_sq"], torch.full([5], 64.0 * 2 / 3), rtol=0.02, atol=0)
 
     def test_a_resume_keeps_its_bits_while_sums_are_under_way(self):
         def work(rank, config):

@@ -75,7 +75,7 @@ class AdamMoments(SecondMoments):
             written = self.written[name] = {_MOMENTS: dtype}
             if before is not None:
                 largest = real(state[_LARGEST_MOMENTS])
-                largest.copy_(torch.where(moments < before, largest / before * moments, largest.maximum(moments)))
+                largest.copy_(torch.where(moments < before, largest * (moments / before), largest.maximum(moments)))
                 written[_LARGEST_MOMENTS] = type_name(largest.dtype)
 
     def counterparts(self, written: Written) -> Iterator[torch.Tensor]:

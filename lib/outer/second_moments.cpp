@@ -40,50 +40,65 @@ Folding folding_of(std::size_t rows, std::size_t columns) noexcept {
   return std::min(rows, columns) > 1 ? Folding{rows, columns, 0} : Folding{0, 0, count};
 }
 
-/// Hands one row after another to the kernels. A row of 16-bit values passes through floats, which stay in the cache.
-class Rows {
- public:
-  explicit Rows(const SecondMoments& moments) noexcept : moments_(moments) {}
+enum class Access : std::uint8_t { read, write };
 
-  /// Of what read() returns.
-  [[nodiscard]] DType type() const noexcept { return is_staged() ? DType::float32 : moments_.dtype; }
-
-  const void* read(std::size_t first, std::size_t count) {
-    const std::size_t size = size_of(moments_.dtype);
-    stored_ = {static_cast<std::byte*>(moments_.values) + first * size, count * size};
-    if (!is_staged()) return stored_.data();
-    floats_.resize(count);
-    stage_in(moments_.dtype, stored_, floats_);
-    return floats_.data();
-  }
-
-  /// Changes the row that was read last.
-  void scale(const kernels::RowScaling& scaling) noexcept {
-    kernels::scale_row(type(), is_staged() ? static_cast<void*>(floats_.data()) : stored_.data(), scaling);
-    if (is_staged()) stage_out(moments_.dtype, floats_, stored_);
-  }
-
- private:
-  [[nodiscard]] bool is_staged() const noexcept { return size_of(moments_.dtype) < sizeof(float); }
-
-  SecondMoments moments_;
-  MutableBytes stored_;
-  std::vector<float> floats_;
+/// `rows` rows of `columns` values each, from the value `first` on.
+struct Block {
+  std::size_t first = 0;
+  std::size_t rows = 0;
+  std::size_t columns = 0;
 };
 
-std::vector<double> marginals_of(Rows& rows, const Folding& folding) {
-  const std::size_t columns = folding.columns;
-  std::vector<double> sums(columns + folding.rows + folding.loose);
-  for (std::size_t i = 0; i < folding.rows; ++i)
-    sums[columns + i] = kernels::add_row(rows.type(), rows.read(i * columns, columns), std::span(sums).first(columns));
-  kernels::add_row(rows.type(), rows.read(folding.rows * columns, folding.loose), std::span(sums).last(folding.loose));
+Block matrix_of(const Folding& folding) noexcept {
+  return {0, folding.rows, folding.columns};
+}
+
+Block loose_row_of(const Folding& folding) noexcept {
+  return {folding.rows * folding.columns, 1, folding.loose};
+}
+
+/// Calls work(type, row, number). 16-bit values pass through floats, few enough at a time to stay in the cache.
+template <typename Work>
+void for_each_row(const SecondMoments& moments, const Block& block, Access access, Work work) {
+  if (block.columns == 0) return;
+  const std::size_t size = size_of(moments.dtype);
+  const auto row_at = [&](std::size_t i) {
+    return static_cast<std::byte*>(moments.values) + (block.first + i * block.columns) * size;
+  };
+  if (size >= sizeof(float)) {
+    for (std::size_t i = 0; i < block.rows; ++i) work(moments.dtype, row_at(i), i);
+    return;
+  }
+  constexpr std::size_t kStagedValues = 2048;
+  const std::size_t most_rows = std::max<std::size_t>(kStagedValues / block.columns, 1);
+  std::vector<float> floats;
+  for (std::size_t top = 0; top < block.rows; top += most_rows) {
+    const std::size_t rows = std::min(most_rows, block.rows - top);
+    const MutableBytes stored(row_at(top), row_at(top + rows));
+    floats.resize(rows * block.columns);
+    stage_in(moments.dtype, stored, floats);
+    for (std::size_t i = 0; i < rows; ++i) work(DType::float32, &floats[i * block.columns], top + i);
+    if (access == Access::write) stage_out(moments.dtype, floats, stored);
+  }
+}
+
+std::vector<double> marginals_of(const SecondMoments& moments) {
+  const Folding folding = folding_of(moments.rows, moments.columns);
+  std::vector<double> sums(folding.columns + folding.rows + folding.loose);
+  for_each_row(moments, matrix_of(folding), Access::read, [&](DType type, const void* row, std::size_t i) {
+    sums[folding.columns + i] = kernels::add_row(type, row, std::span(sums).first(folding.columns));
+  });
+  for_each_row(moments, loose_row_of(folding), Access::read, [&](DType type, const void* row, std::size_t) {
+    kernels::add_row(type, row, std::span(sums).last(folding.loose));
+  });
   return sums;
 }
 
 /// Scales the columns and then the rows. An empty row or column gets the product of the targets. No value shrinks by
 /// more than `least_factor`, since the mean of n ranks has at least an nth of each rank's value.
-void scale_matrix(Rows& rows, std::size_t columns, std::span<const double> now, std::span<const double> target,
-                  double least_factor) {
+void scale_matrix(const SecondMoments& moments, const Block& matrix, std::span<const double> now,
+                  std::span<const double> target, double least_factor) {
+  const std::size_t columns = matrix.columns;
   const auto is_empty = [&](std::size_t k) { return now[k] <= kLeastShareOfTarget * target[k]; };
   const double total = std::reduce(target.begin(), target.begin() + static_cast<std::ptrdiff_t>(columns));
   if (total <= 0) return;
@@ -94,19 +109,19 @@ void scale_matrix(Rows& rows, std::size_t columns, std::span<const double> now, 
     fillings[j] = is_empty(j) ? shares[j] : 0;
   }
   const double filled_share = std::reduce(fillings.begin(), fillings.end());
-  for (std::size_t k = columns; k < now.size(); ++k) {
-    const void* const row = rows.read((k - columns) * columns, columns);
+  for_each_row(moments, matrix, Access::write, [&](DType type, void* row, std::size_t i) {
+    const std::size_t k = columns + i;
     const double wanted = target[k];
     kernels::RowScaling scaling{
         .factors = factors, .scale = 0, .fillings = shares, .filling_scale = wanted, .least_factor = least_factor};
     if (!is_empty(k)) {
-      const double sum = kernels::weighted_row_sum(rows.type(), row, factors) + wanted * filled_share;
+      const double sum = kernels::weighted_row_sum(type, row, factors) + wanted * filled_share;
       scaling.scale = sum > 0 ? wanted / sum : 0;
       scaling.fillings = fillings;
       scaling.filling_scale = wanted * scaling.scale;
     }
-    rows.scale(scaling);
-  }
+    kernels::scale_row(type, row, scaling);
+  });
 }
 
 std::vector<double> widened(std::span<const MomentSum> sums) {
@@ -129,8 +144,7 @@ std::size_t count_of_sums(std::size_t rows, std::size_t columns) noexcept {
 
 void take_sums(const SecondMoments& moments, double weight, std::span<MomentSum> sums) {
   const auto narrowed = [](double each) { return float_to_bfloat16(static_cast<float>(each)); };
-  Rows rows(moments);
-  const std::vector<double> marginals = marginals_of(rows, folding_of(moments.rows, moments.columns));
+  const std::vector<double> marginals = marginals_of(moments);
   std::ranges::fill(sums, 0);
   if (!(weight > 0) || !are_sound(marginals)) return;
   sums[kWeight] = narrowed(weight);
@@ -148,9 +162,7 @@ void fit_to_sums(const SecondMoments& moments, std::span<const MomentSum> own, s
   if (!(mine[kWeight] > 0 && theirs[kWeight] > 0 && theirs[kHasValues] > 0)) return;
   const double mean = std::reduce(theirs.begin() + kHeadCount, theirs.end()) / theirs[kWeight];
   if (!(mean <= kMostSkew * std::exp2(theirs[kLogarithm] / theirs[kHasValues]))) return;
-  const Folding folding = folding_of(moments.rows, moments.columns);
-  Rows rows(moments);
-  const std::vector<double> now = marginals_of(rows, folding);
+  const std::vector<double> now = marginals_of(moments);
   if (!are_sound(now)) return;
 
   std::vector<double> target(now.size());
@@ -160,11 +172,14 @@ void fit_to_sums(const SecondMoments& moments, std::span<const MomentSum> own, s
     // What has come since then stays. What has faded since then has faded from the pooled sum, too.
     target[k] = now[k] >= then ? pooled + (now[k] - then) : pooled * now[k] / then;
   }
+  const Folding folding = folding_of(moments.rows, moments.columns);
   const std::size_t sides = folding.columns + folding.rows;
-  scale_matrix(rows, folding.columns, std::span(now).first(sides), std::span(target).first(sides), 1.0 / ranks);
+  scale_matrix(moments, matrix_of(folding), std::span(now).first(sides), std::span(target).first(sides), 1.0 / ranks);
   const std::span<const double> loose = std::span(target).subspan(sides);
-  rows.read(folding.rows * folding.columns, loose.size());
-  rows.scale({.factors = loose, .scale = 0, .fillings = loose, .filling_scale = 1});  // They become their targets.
+  for_each_row(moments, loose_row_of(folding), Access::write, [&](DType type, void* row, std::size_t) {
+    kernels::scale_row(type, row,
+                       {.factors = loose, .scale = 0, .fillings = loose, .filling_scale = 1});  // row ← loose
+  });
 }
 
 bool are_moments_due(const GossipChoice& schedule, std::uint64_t steps) noexcept {

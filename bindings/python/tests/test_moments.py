@@ -165,7 +165,7 @@ class Optimisers(Case):
 
     def test_moments_of_16_bits_get_the_mean_or_its_sums(self):
         for dtype in torch.bfloat16, torch.float16:
-            arrays = [[drawn(rank, *each) for each in ((0, 3), (1, 1), (1, 7), (31, 17))] for rank in range(3)]
+            arrays = [[drawn(rank, *each) for each in ((0, 3), (1, 1), (1, 7), (311, 17))] for rank in range(3)]
             arrays[0][3][:4] = 0
             for rank, own in enumerate(arrays):
                 own += [drawn(rank, 13, 29).T, (1 + rank) * drawn(0, 2, 50_021)]

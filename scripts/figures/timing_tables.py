@@ -377,9 +377,15 @@ def race() -> Rows:
 
 def straggler() -> Rows:
     yield ["steps in a second", "without the slow rank", "with the slow rank"]
-    options = "--ranks 8 -t exponential --slow 10 --work 0.01 -b 16K -e 16K -n 3".split()
-    for name, op in ("`goss_mix`", "mix"), ("`goss_push`, `goss_pull`", "push"):
-        printed = output(GOSSAMER, "perf", "--op", op, *options)
+    options = "--ranks 8 --slow 10 --work 0.01 -b 16K -e 16K -n 3".split()
+    cases = {
+        "`goss_mix`": "--op mix -t exponential",
+        "`goss_push`, `goss_pull`": "--op push -t exponential",
+        "the same, `staleness=none`": "--op push -t exponential --config staleness=none",
+        "the same, `mixing=pairwise`": "--op push -t hypercube --config mixing=pairwise",
+    }
+    for name, way in cases.items():
+        printed = output(GOSSAMER, "perf", *way.split(), *options)
         (steps,) = re.findall(r"make (\S+) steps a second together, (\S+) while", printed)
         yield [name, *(f"{float(each):.0f}" for each in steps)]
 

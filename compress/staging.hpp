@@ -21,8 +21,7 @@ inline void stage_in(DType type, Bytes values, std::span<float> floats) noexcept
     for (std::size_t i = 0; i < floats.size(); ++i)
       floats[i] = static_cast<float>(std::clamp(doubles[i], -kMost, kMost));
   } else {
-    std::fill(floats.begin(), floats.end(), 0.0F);
-    kernels::add_widened(type, values, 1, floats);
+    kernels::widen(type, values, floats);
   }
 }
 

@@ -64,20 +64,21 @@ HWY_INLINE void narrow_all(std::span<const float> in, MutableBytes out, float la
   }
 }
 
-template <class Lanes>
-HWY_INLINE void add_all(Bytes in, float scale, std::span<float> out) {
+/// Unless `kAdds`, `out` counts as zeros.
+template <class Lanes, bool kAdds>
+HWY_INLINE void widen_all(Bytes in, float scale, std::span<float> out) {
   const typename Lanes::D d;
   const std::size_t step = hn::Lanes(d);
   const auto factor = hn::Set(d, scale);
   std::size_t i = 0;
   for (; i + step <= out.size(); i += step) {
     const auto values = Lanes::load(d, in.data() + 2 * i);
-    hn::StoreU(hn::MulAdd(values, factor, hn::LoadU(d, out.data() + i)), d, out.data() + i);
+    hn::StoreU(hn::MulAdd(values, factor, kAdds ? hn::LoadU(d, out.data() + i) : hn::Zero(d)), d, out.data() + i);
   }
   if (i == out.size()) return;
   HWY_ALIGN float tail[hn::MaxLanes(d)] = {};
   HWY_ALIGN std::byte halves[hn::MaxLanes(d) * 2] = {};
-  std::memcpy(tail, out.data() + i, (out.size() - i) * sizeof(float));
+  if (kAdds) std::memcpy(tail, out.data() + i, (out.size() - i) * sizeof(float));
   std::memcpy(halves, in.data() + 2 * i, (out.size() - i) * 2);
   hn::Store(hn::MulAdd(Lanes::load(d, halves), factor, hn::Load(d, tail)), d, tail);
   std::memcpy(out.data() + i, tail, (out.size() - i) * sizeof(float));
@@ -91,11 +92,19 @@ void narrow(DType half, std::span<const float> in, MutableBytes out) {
   }
 }
 
+void widen(DType half, Bytes in, std::span<float> out) {
+  if (half == DType::float16) {
+    widen_all<Float16Lanes, false>(in, 1, out);
+  } else {
+    widen_all<BFloat16Lanes, false>(in, 1, out);
+  }
+}
+
 void add_widened(DType half, Bytes in, float scale, std::span<float> out) {
   if (half == DType::float16) {
-    add_all<Float16Lanes>(in, scale, out);
+    widen_all<Float16Lanes, true>(in, scale, out);
   } else {
-    add_all<BFloat16Lanes>(in, scale, out);
+    widen_all<BFloat16Lanes, true>(in, scale, out);
   }
 }
 
@@ -106,11 +115,18 @@ HWY_AFTER_NAMESPACE();
 namespace gossamer::kernels {
 
 HWY_EXPORT(narrow);
+HWY_EXPORT(widen);
 HWY_EXPORT(add_widened);
 
 void narrow(DType half, std::span<const float> in, MutableBytes out) noexcept {
   in_pieces(in.size(), kPieceFloats, [&](std::size_t first, std::size_t size) {
     HWY_DYNAMIC_DISPATCH(narrow)(half, in.subspan(first, size), out.subspan(2 * first, 2 * size));
+  });
+}
+
+void widen(DType half, Bytes in, std::span<float> out) noexcept {
+  in_pieces(out.size(), kPieceFloats, [&](std::size_t first, std::size_t size) {
+    HWY_DYNAMIC_DISPATCH(widen)(half, in.subspan(2 * first, 2 * size), out.subspan(first, size));
   });
 }
 

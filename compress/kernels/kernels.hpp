@@ -73,6 +73,8 @@ Moments moments(std::span<const float> values, float shift) noexcept;
 void narrow(DType half, std::span<const float> in, MutableBytes out) noexcept;
 /// out += scale · in, where `in` holds out.size() values of type `half`.
 void add_widened(DType half, Bytes in, float scale, std::span<float> out) noexcept;
+/// out = 0 + in, so that −0 becomes +0 as it does in a sum.
+void widen(DType half, Bytes in, std::span<float> out) noexcept;
 
 /// Where blocks of linear int8 codes live: one float scale per `block` values, one byte per value.
 struct Int8Blocks {

@@ -39,20 +39,23 @@ HWY_INLINE void add_to(D d, hn::Vec<D> values, double* sums) {
   store(d, hn::Add(load(d, sums), values), sums);
 }
 
-/// Calls work(d, column) for whole vectors, and then for single columns.
+/// Calls work(d, column, column mod 8) for whole vectors, and then for single columns. The inner loop unrolls, so that
+/// what the third argument selects can stay in registers.
 template <typename Work>
 HWY_INLINE void for_columns(std::size_t count, Work work) {
   const hn::CappedTag<double, kMaxLanes> d;
   std::size_t j = 0;
-  for (; j + hn::Lanes(d) <= count; j += hn::Lanes(d)) work(d, j);
-  for (; j < count; ++j) work(hn::CappedTag<double, 1>(), j);
+  for (; j + kMaxLanes <= count; j += kMaxLanes) {
+    for (std::size_t k = 0; k < kMaxLanes; k += hn::Lanes(d)) work(d, j + k, k);
+  }
+  for (; j < count; ++j) work(hn::CappedTag<double, 1>(), j, j % kMaxLanes);
 }
 
 /// Σ term(d, column). Column j goes to the partial sum j mod 8, whatever the width of the vectors.
 template <typename Term>
 HWY_INLINE double sum_over(std::size_t count, Term term) {
   std::array<double, kMaxLanes> sums{};
-  for_columns(count, [&](auto d, std::size_t j) HWY_ATTR { add_to(d, term(d, j), &sums[j % kMaxLanes]); });
+  for_columns(count, [&](auto d, std::size_t j, std::size_t k) HWY_ATTR { add_to(d, term(d, j), &sums[k]); });
   return ((sums[0] + sums[4]) + (sums[2] + sums[6])) + ((sums[1] + sums[5]) + (sums[3] + sums[7]));
 }
 
@@ -73,7 +76,7 @@ HWY_INLINE double weighted_sum(const Real* row, std::span<const double> factors)
 
 template <typename Real>
 HWY_INLINE void scale(Real* row, RowScaling by) {
-  for_columns(by.factors.size(), [=](auto d, std::size_t j) HWY_ATTR {
+  for_columns(by.factors.size(), [=](auto d, std::size_t j, std::size_t) HWY_ATTR {
     const auto values = load(d, row + j);
     const auto scaled = hn::Mul(hn::Mul(values, load(d, &by.factors[j])), hn::Set(d, by.scale));
     const auto filled = hn::Add(scaled, hn::Mul(load(d, &by.fillings[j]), hn::Set(d, by.filling_scale)));

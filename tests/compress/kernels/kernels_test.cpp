@@ -2,9 +2,12 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
+#include <bit>
 #include <cmath>
 #include <cstring>
 #include <limits>
+#include <numeric>
 #include <random>
 #include <vector>
 
@@ -133,6 +136,26 @@ TEST_CASE("kernels: every float16 and bfloat16 widens as the reference does") {
       }
       INFO(std::string(name_of(type)));
       CHECK(wrong == 0);
+    }
+  });
+}
+
+TEST_CASE("kernels: widen overwrites its output with the bits that a sum into zeros has") {
+  std::vector<std::uint16_t> halves(65536);
+  std::iota(halves.begin(), halves.end(), std::uint16_t{0});
+  on_every_target([&] {
+    for (const DType type : {DType::float16, DType::bfloat16}) {
+      for (const std::size_t count : {0U, 1U, 31U, 65521U, 65536U}) {
+        const Bytes in = std::as_bytes(std::span(halves).last(count));
+        std::vector<float> widened(count + 1, 7.0F);
+        std::vector<float> expected(count, 0.0F);
+        kernels::widen(type, in, std::span(widened).first(count));
+        kernels::reference::add_widened(type, in, 1.0F, expected);
+        expected.push_back(7.0F);
+        CHECK(std::ranges::equal(widened, expected, [](float a, float b) {
+          return (std::isnan(a) && std::isnan(b)) || std::bit_cast<std::uint32_t>(a) == std::bit_cast<std::uint32_t>(b);
+        }));
+      }
     }
   });
 }

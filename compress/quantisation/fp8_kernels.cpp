@@ -108,31 +108,36 @@ HWY_INLINE Floats values_of(Integers codes) {
   return hn::Or(hn::IfThenElse(is_normal, normal, subnormal), hn::BitCast(df, sign));
 }
 
+/// Returns the codes without their signs.
+template <class L>
+HWY_INLINE Integers add_vector(const std::uint8_t* in, Floats unit, Floats factor, float* out) {
+  const I32 di;
+  const F32 d;
+  const auto codes = hn::PromoteTo(di, hn::LoadU(U8(), in));
+  hn::StoreU(hn::MulAdd(hn::Mul(values_of<L>(codes), unit), factor, hn::LoadU(d, out)), d, out);
+  return hn::And(codes, hn::Set(di, 0x7f));
+}
+
 template <class L>
 HWY_INLINE bool add_as(const std::uint8_t* in, const Scaling& scaling, float scale, std::span<float> out) {
-  const U8 d8;
   const I32 di;
   const F32 d;
   const std::size_t step = hn::Lanes(d);
   const auto unit = hn::Set(d, std::ldexp(1.0F, scaling.exponent));
   const auto factor = hn::Set(d, scale);
   auto largest = hn::Zero(di);
-  for (std::size_t i = 0; i < out.size(); i += step) {
-    const std::size_t count = std::min(step, out.size() - i);
+  std::size_t i = 0;
+  for (; i + step <= out.size(); i += step) {
+    hwy::Prefetch(out.data() + i + kPrefetchFloats);
+    largest = hn::Max(largest, add_vector<L>(in + i, unit, factor, out.data() + i));
+  }
+  if (i < out.size()) {
     HWY_ALIGN float tail[hn::MaxLanes(d)] = {};
     HWY_ALIGN std::uint8_t tail_codes[hn::MaxLanes(d)] = {};
-    const std::uint8_t* codes = in + i;
-    float* to = out.data() + i;
-    if (HWY_UNLIKELY(count < step)) {
-      std::memcpy(tail, to, count * sizeof(float));
-      std::memcpy(tail_codes, codes, count);
-      codes = tail_codes;
-      to = tail;
-    }
-    const auto code = hn::PromoteTo(di, hn::LoadU(d8, codes));
-    largest = hn::Max(largest, hn::And(code, hn::Set(di, 0x7f)));
-    hn::StoreU(hn::MulAdd(hn::Mul(values_of<L>(code), unit), factor, hn::LoadU(d, to)), d, to);
-    if (HWY_UNLIKELY(count < step)) std::memcpy(out.data() + i, tail, count * sizeof(float));
+    std::memcpy(tail, out.data() + i, (out.size() - i) * sizeof(float));
+    std::memcpy(tail_codes, in + i, out.size() - i);
+    largest = hn::Max(largest, add_vector<L>(tail_codes, unit, factor, tail));
+    std::memcpy(out.data() + i, tail, (out.size() - i) * sizeof(float));
   }
   return hn::AllFalse(di, hn::Gt(largest, hn::Set(di, scaling.format.largest)));
 }

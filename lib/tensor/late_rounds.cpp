@@ -58,6 +58,7 @@ void by_blocks(const Shape& shape, DType precision, const Work& work) noexcept {
 LateRounds::LateRounds(Plan& plan, std::unique_ptr<ModelExchange> rounds)
     : plan_(plan),
       rounds_(std::move(rounds)),
+      bytes_of_rounds_(rounds_->memory_bytes()),
       precision_(CommonModel::precision_for(plan.shape().dtype)),
       copy_(plan.shape().bytes()),
       result_(plan.shape().count() * size_of(precision_)),
@@ -65,6 +66,7 @@ LateRounds::LateRounds(Plan& plan, std::unique_ptr<ModelExchange> rounds)
 
 Task LateRounds::run(Call& call, const CallData& model, MixStep step) {
   co_await background_.arrive(call);
+  bytes_of_rounds_ = rounds_->memory_bytes();
   const std::exception_ptr failure = background_.take_failure();
   plan_.team().expect_working();
   const GossipChoice& choice = plan_.team().gossip;
@@ -131,7 +133,7 @@ GossipState LateRounds::state() {
 }
 
 std::size_t LateRounds::memory_bytes() const noexcept {
-  return rounds_->memory_bytes() + copy_.size() + result_.size();
+  return bytes_of_rounds_ + copy_.size() + result_.size();
 }
 
 }  // namespace gossamer

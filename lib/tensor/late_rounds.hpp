@@ -40,6 +40,7 @@ class LateRounds final : public ModelExchange {
 
   Plan& plan_;
   std::unique_ptr<ModelExchange> rounds_;
+  std::size_t bytes_of_rounds_;  // It is read between rounds, since a round in the background may allocate.
   DType precision_;              // of result_
   std::vector<std::byte> copy_;  // x', which the round mixes
   std::vector<std::byte>

@@ -752,10 +752,10 @@ GOSS_API goss_status goss_pool_load(goss_pool* pool, const void* states, size_t 
  * group, the ranks found one. Before its first step every process must register the same tensors and keep the same
  * memory (goss_comm_keep). Only one thread at a time may use the communicator.
  *
- * A step lasts from goss_step_begin to goss_step_end. The only collectives allowed in a step are all-reduces, averages
- * and mixes of registered tensors, with one exchange for each tensor. Each mix that is due (goss_mix_due) counts as an
- * exchange. Their results and errors are final only after goss_step_end, and until then `data` and `weight` must stay
- * valid at the same address.
+ * A step lasts from goss_step_begin to goss_step_end. The only collectives allowed in a step are goss_allreduce_arrays,
+ * and all-reduces, averages and mixes of registered tensors, with one exchange for each tensor or list. Each mix that
+ * is due (goss_mix_due) counts as an exchange. Their results and errors are final only after goss_step_end, and until
+ * then `data` and `weight` must stay valid at the same address.
  *
  * Collectives between steps are not fault-tolerant: they fail when a member fails. A newcomer makes such calls
  * alone. */

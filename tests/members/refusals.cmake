@@ -1,5 +1,6 @@
 # The system refuses a member a thread, an allocation or a descriptor. The long tests try every request: the threads and
-# descriptors of each role, and the allocations of one member. Those of all roles take half an hour.
+# descriptors of each role, and the allocations of one member. Each of these 5,000 trials makes its own TLS handshakes,
+# which take half of the time where the host's OpenSSL prefers P-384.
 add_executable(members_worker_refused members/refused_worker.cpp members/refusals.cpp)
 target_include_directories(members_worker_refused PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(members_worker_refused PRIVATE gossamer gossamer_warnings ${CMAKE_DL_LIBS})
@@ -22,3 +23,6 @@ else()
 endif()
 set_tests_properties(${names} PROPERTIES
   LABELS "processes;slow" TIMEOUT 1800 ENVIRONMENT MEMBERS_WORKER=$<TARGET_FILE:members_worker>)
+if(NOT GOSSAMER_SANITIZE)
+  set_tests_properties(members.every_allocation PROPERTIES TIMEOUT 5400)
+endif()

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import torch
 
 from .._checks.call_order import first_disagreement
-from .._checks.replicas import EVERY_STEPS, checksum_of, difference, real, reals, torch_checksums
+from .._checks.replicas import EVERY_STEPS, checksum_of, difference, fingerprint, real, reals, torch_checksums
 from .._core.arrays import View
 from .._core.errors import refuse
 from .._core.requests import Request
@@ -42,7 +42,7 @@ class _Sent(NamedTuple):
     copy: torch.Tensor  # gets the result
     gradient: torch.Tensor
     version: int  # which PyTorch raises for most writes, but not for those of GradScaler or through `.data`
-    fingerprint: torch.Tensor
+    fingerprint: int | torch.Tensor
 
     def is_outdated_by(self, gradient: Any) -> bool:
         if gradient is not self.gradient or gradient._version != self.version:
@@ -207,9 +207,9 @@ class Gradients(Tensors):
     def _send(self, parameter: Any) -> None:
         gradient = parameter.grad
         copy = gradient.detach().to_dense().clone(memory_format=torch.contiguous_format)
-        fingerprint = _fingerprint(copy)
+        before = _fingerprint(copy)
         request = self._tensors[self._names[parameter]].iallreduce(real(copy), self._settings.op)
-        self._sent[parameter] = _Sent(request, copy, gradient, gradient._version, fingerprint)
+        self._sent[parameter] = _Sent(request, copy, gradient, gradient._version, before)
 
 
 def _expect_unchanged(notes: Sequence[Any]) -> None:
@@ -243,8 +243,11 @@ def _dense(gradient: torch.Tensor) -> torch.Tensor:
     return gradient.detach().to_dense() if gradient.is_sparse else gradient.detach().contiguous()
 
 
-def _fingerprint(dense: torch.Tensor) -> torch.Tensor:
-    """The sum of the bits as integers: exact, also for NaN, and changed by scaling or clipping any element."""
+def _fingerprint(dense: torch.Tensor) -> int | torch.Tensor:
+    """Exact, also for NaN, and changed by scaling or clipping any element. A device adds up the bits as integers, and
+    keeps the sum, so that the backward pass need not wait for it."""
+    if dense.is_cpu:
+        return fingerprint(dense)
     numbers = real(dense)
     return numbers.view(_INTEGERS[numbers.element_size()]).sum(dtype=torch.int64)
 

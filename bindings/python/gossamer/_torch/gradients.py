@@ -7,7 +7,7 @@ from typing import Any, Optional
 
 import torch
 
-from .._checks.replicas import expect_all_or_none_weighted, real
+from .._checks.replicas import expect_all_or_none_weighted, real, reals
 from .._core.arrays import View
 from .._core.communicator import Comm
 from .._core.errors import refuse
@@ -51,7 +51,8 @@ class Gradients:
             id(parameter): gradient if contributes and gradient is not None else torch.zeros_like(parameter)
             for parameter, gradient in zip(self._parameters, own)
         }
-        copies = [real(gradients[id(each)]).contiguous() for _, each in self._large]
+        large = reals(gradients[id(each)] for _, each in self._large)
+        copies = [each.contiguous() for each in large]
         for vector in self._vectors:
             vector.read([gradients[id(each)] for each in vector.parameters])
         if not self._has_room:
@@ -62,8 +63,9 @@ class Gradients:
         self._comm.step_end()
         tally = self._notes.collect()
         total_weight = None if request is None else request.wait()
-        for (_, parameter), copy in zip(self._large, copies):
-            real(gradients[id(parameter)]).copy_(copy)
+        for gradient, copy in zip(large, copies):
+            if copy is not gradient:
+                gradient.detach().copy_(copy)
         for vector in self._vectors:
             vector.write([gradients[id(each)] for each in vector.parameters])
         ranks, idle = tally.notes.ranks, tally.notes.idle

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import math
+import sys
 from typing import Any, Optional
 
 from .arrays import _is_of_torch, address_in_numpy, type_name
@@ -14,6 +15,7 @@ _KNOWN_TYPES = {
     *(f"{kind}{bits}" for kind in ("int", "uint") for bits in (8, 16, 32, 64)),
     *("float16", "bfloat16", "float32", "float64", "complex64", "complex128", "bool"),
 }
+_Memory = ctypes.c_char * sys.maxsize  # One type serves all sizes, since ctypes takes long to make a type.
 
 
 class Varying:
@@ -68,7 +70,7 @@ def bytes_at(address: Optional[int], size: int) -> Any:
     """Returns a NumPy array that refers to the memory."""
     import numpy
 
-    return numpy.frombuffer((ctypes.c_char * size).from_address(address or 0) if size else b"", numpy.uint8)
+    return numpy.ndarray(size, numpy.uint8, _Memory.from_address(address or 0))
 
 
 class Field:
@@ -128,10 +130,8 @@ class Field:
         import numpy
 
         if self._device is None:
-            array = numpy.empty((extent, *self._shape) if self.varies else self._shape, self._dtype)
-            ctypes.memmove(address_of_array(array), address or 0, array.nbytes)
-            return array
-        rows = numpy.empty((extent if self.varies else 1, self.bytes), numpy.uint8)
-        ctypes.memmove(address_of_array(rows), address or 0, rows.size)
-        array = self.array_of(rows)
+            shape = (extent, *self._shape) if self.varies else self._shape
+            return numpy.ndarray(shape, self._dtype, _Memory.from_address(address or 0)).copy()
+        count = extent if self.varies else 1
+        array = self.array_of(bytes_at(address, count * self.bytes).reshape(count, self.bytes).copy())
         return array if self.varies else array[0, ...]

@@ -1281,6 +1281,14 @@ GOSS_API goss_status goss_moments_fit(const goss_moments* moments, const uint16_
  * Errors: ARGUMENT (word_bytes is not 1, 2 or 4). */
 GOSS_API goss_status goss_fingerprint(const void* words, size_t count, size_t word_bytes, int64_t* fingerprint);
 
+/* Sets *are to whether each of `count` 16-bit values in host memory is the rounding of its float, to nearest even.
+ * Bindings recognise an optimiser's master weights by this. Any NaN counts for a NaN, and a finite float beyond the
+ * type's range may also have become the largest value. Thread-safe.
+ *
+ * Errors: ARGUMENT (dtype is neither GOSS_FLOAT16 nor GOSS_BFLOAT16). */
+GOSS_API goss_status goss_are_rounded(const float* values, const void* halves, size_t count, goss_dtype dtype,
+                                      int* are);
+
 /* Arranges that done(context, status) is called once when the request's call has ended. `done` runs on the thread that
  * moves the messages. If the call has already ended, `done` runs at once on the calling thread. Never blocks.
  *

@@ -1,6 +1,7 @@
 // What adapters to other languages need: their arrays have a type, which they compare with the tensor's.
 #include "base/interruption.hpp"
 #include "compress/kernels/fingerprint.hpp"
+#include "compress/rounding.hpp"
 #include "lib/api/guard.hpp"
 #include "transport/ucx/loader.hpp"
 
@@ -31,6 +32,19 @@ goss_status goss_fingerprint(const void* words, size_t count, size_t word_bytes,
     if (count > 0) required(bytes, "words");
     required(fingerprint, "fingerprint") =
         static_cast<std::int64_t>(kernels::fingerprint({bytes, count * word_bytes}, word_bytes));
+  });
+}
+
+goss_status goss_are_rounded(const float* values, const void* halves, size_t count, goss_dtype dtype, int* are) {
+  return guard([&] {
+    const DType half = dtype_of(dtype);
+    if (size_of(half) != 2) fail(Status::argument, "dtype is ", name_of(half), ", and must be float16 or bfloat16");
+    const auto* const bytes = static_cast<const std::byte*>(halves);
+    if (count > 0) {
+      required(values, "values");
+      required(bytes, "halves");
+    }
+    required(are, "are") = are_rounded(half, {values, count}, {bytes, 2 * count}) ? 1 : 0;
   });
 }
 

@@ -10,7 +10,7 @@ import torch
 from torch import nn
 
 from gossamer._checks import replicas
-from gossamer._torch import limits, stacks
+from gossamer._torch import limits, master_weights, stacks
 from gossamer._torch.layers import Layers
 from gossamer.torch import Gossip, Group
 from tests.forks import Job
@@ -259,6 +259,29 @@ class Stacks(unittest.TestCase):
             for _ in range(2):
                 seen.see(tensors, in_each_step=False)
             self.assertEqual(seen._seen, {name: [-torch.inf, 9]})
+
+
+class Roundings(unittest.TestCase):
+    def test_are_those_of_pytorch_and_one_other_bit_shows_anywhere(self):
+        torch.manual_seed(0)
+        rare = torch.tensor([0.0, -0.0, 1e-7, 1e-40, 65519, 65520, -1e5, 3.4e38, torch.inf, 1 + 2**-8, 1 + 2**-11])
+        for dtype, wide, count in itertools.product(
+            (torch.float16, torch.bfloat16), (torch.float32, torch.float64), (0, 1, 13, 2048, 10007)
+        ):
+            master = torch.cat([torch.randn(count), rare])[len(rare) :].to(wide)
+            weights = master.to(dtype)
+            self.assertTrue(master_weights._is_rounded(master, weights, 3072))
+            for place in {0, count // 2, count - 1} if count else ():
+                other = weights.clone()
+                other.view(torch.int16)[place] ^= 1
+                self.assertFalse(master_weights._is_rounded(master, other, 3072), (dtype, wide, count, place))
+
+    def test_a_master_that_has_blown_up_is_still_a_master(self):
+        master = torch.tensor([1.0, torch.nan, -torch.nan] * 20)
+        for dtype in torch.float16, torch.bfloat16:
+            self.assertTrue(master_weights._is_rounded(master, master.to(dtype), 3072))
+            self.assertFalse(master_weights._is_rounded(master, master.nan_to_num().to(dtype), 3072))
+            self.assertFalse(master_weights._is_rounded(master.nan_to_num(), master.to(dtype), 3072))
 
 
 class Fingerprints(unittest.TestCase):

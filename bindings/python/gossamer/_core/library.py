@@ -20,6 +20,7 @@ const char* goss_status_string(goss_status status);
 const char* goss_last_error(void);
 goss_status goss_refuse(const char* words);
 goss_status goss_fingerprint(const void* words, size_t count, size_t word_bytes, int64_t* fingerprint);
+goss_status goss_are_rounded(const float* values, const void* halves, size_t count, goss_dtype dtype, int* are);
 void goss_set_interrupt(goss_interrupt is_asked);
 goss_status goss_set_ucx_fallback(const char* folder);
 const char* goss_codec_name(int index);

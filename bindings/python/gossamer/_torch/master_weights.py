@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import operator
 import warnings
 from collections.abc import Iterator
@@ -11,7 +12,9 @@ from typing import NamedTuple, Optional
 import torch
 
 from .._checks.replicas import fingerprint, has_values, piece_length, real
-from .._core.errors import refuse
+from .._core.arrays import FLOATS, type_name
+from .._core.errors import check, refuse
+from .._core.library import library
 from .layers import Layers
 from .optimisers import Optimisers, parameters_of, steps_in_place
 from .selection import requires_grad
@@ -41,11 +44,19 @@ def _are_alike(one: torch.Tensor, other: torch.Tensor) -> bool:
     return (one.shape, one.device) == (other.shape, other.device)
 
 
+def _is_in_host_memory(flat: torch.Tensor) -> bool:
+    return type(flat) is torch.Tensor and flat.is_cpu and flat.is_contiguous() and not flat.is_neg()
+
+
 def _is_rounded(wide: torch.Tensor, narrow: torch.Tensor, length: int) -> bool:
-    """Whether `narrow` has the bits of `wide` in its own type. Compares `length` elements at a time."""
+    """Whether `narrow` has the bits of `wide` in its own type. PyTorch compares `length` elements at a time."""
     wide, narrow = real(wide).reshape(-1), real(narrow).reshape(-1)
     if wide.shape != narrow.shape:
         return False
+    if wide.dtype == torch.float32 and _is_in_host_memory(wide) and _is_in_host_memory(narrow):
+        are, dtype = ctypes.c_int(), FLOATS[type_name(narrow.dtype)]
+        check(library.goss_are_rounded(wide.data_ptr(), narrow.data_ptr(), len(wide), dtype, ctypes.byref(are)))
+        return bool(are)
     if len(wide) <= _FIRST_COMPARED:
         return _have_same_bits(wide.to(narrow), narrow)
     ends = [0, *range(_FIRST_COMPARED, len(wide), length - length % 4), len(wide)]

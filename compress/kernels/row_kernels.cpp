@@ -39,8 +39,8 @@ HWY_INLINE void add_to(D d, hn::Vec<D> values, double* sums) {
   store(d, hn::Add(load(d, sums), values), sums);
 }
 
-/// Calls work(d, column, column mod 8) for whole vectors, and then for single columns. The inner loop unrolls, so that
-/// what the third argument selects can stay in registers.
+/// Calls work(d, column, column mod 8) for the vectors of eight columns at a time, and then for single columns. Where
+/// vectors have a fixed length the inner loop unrolls, and what the third argument selects stays in registers.
 template <typename Work>
 HWY_INLINE void for_columns(std::size_t count, Work work) {
   const hn::CappedTag<double, kMaxLanes> d;

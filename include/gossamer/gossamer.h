@@ -1282,8 +1282,7 @@ GOSS_API goss_status goss_moments_fit(const goss_moments* moments, const uint16_
 GOSS_API goss_status goss_fingerprint(const void* words, size_t count, size_t word_bytes, int64_t* fingerprint);
 
 /* Sets *are to whether each of `count` 16-bit values in host memory is the rounding of its float, to nearest even.
- * Bindings recognise an optimiser's master weights by this. Any NaN counts for a NaN, and a finite float beyond the
- * type's range may also have become the largest value. Thread-safe.
+ * Bindings recognise an optimiser's master weights by this. Any NaN counts for a NaN. Thread-safe.
  *
  * Errors: ARGUMENT (dtype is neither GOSS_FLOAT16 nor GOSS_BFLOAT16). */
 GOSS_API goss_status goss_are_rounded(const float* values, const void* halves, size_t count, goss_dtype dtype,

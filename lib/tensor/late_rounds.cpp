@@ -79,6 +79,7 @@ Task LateRounds::run(Call& call, const CallData& model, MixStep step) {
   // Ranks that are no neighbours of a NaN go on. So this rank makes the round that is due, even after a failure.
   if (is_at_once) {
     co_await rounds_->run(call, model, step);
+    bytes_of_rounds_ = rounds_->memory_bytes();
   } else if (is_late) {
     const Stopwatch watch(call.time.encode);
     round_call_.begin("gossip", call.tag, Needs::neighbours);

@@ -329,13 +329,14 @@ static void state_of_tensors(goss_comm* comm) {
   REFUSED(goss_fingerprint(NULL, 1, 4, &fingerprint));
   REFUSED(goss_fingerprint(residual, 1, 4, NULL));
   OK(goss_fingerprint(NULL, 0, 4, &fingerprint));
+  TRUE(fingerprint == 0);
   int are_rounded = 0;
   REFUSED(goss_are_rounded(residual, residual, 1, GOSS_FLOAT32, &are_rounded));
   REFUSED(goss_are_rounded(NULL, residual, 1, GOSS_FLOAT16, &are_rounded));
   REFUSED(goss_are_rounded(residual, NULL, 1, GOSS_FLOAT16, &are_rounded));
   REFUSED(goss_are_rounded(residual, residual, 1, GOSS_BFLOAT16, NULL));
   OK(goss_are_rounded(NULL, NULL, 0, GOSS_BFLOAT16, &are_rounded));
-  TRUE(fingerprint == 0);
+  TRUE(are_rounded == 1);
   TRUE(goss_moments_count(5, 7) - goss_moments_count(0, 0) == 12);
   OK(goss_tensor_residual(tensor, residual));
   for (int i = 0; i < COUNT; ++i) TRUE(residual[i] == 0);

@@ -283,6 +283,11 @@ class Roundings(unittest.TestCase):
             self.assertFalse(master_weights._is_rounded(master, master.nan_to_num().to(dtype), 3072))
             self.assertFalse(master_weights._is_rounded(master.nan_to_num(), master.to(dtype), 3072))
 
+    def test_the_largest_value_is_no_rounding_of_a_master_that_overflows(self):
+        master = torch.full((50,), 3.4e38)
+        for dtype in torch.float16, torch.bfloat16:
+            self.assertFalse(master_weights._is_rounded(master, master.to(dtype).nan_to_num(), 3072))
+
 
 class Fingerprints(unittest.TestCase):
     def test_are_the_sum_that_checkpoints_contain_on_any_device(self):

@@ -6,6 +6,7 @@ import numpy
 import torch
 
 import gossamer
+from gossamer._core.rows import Field
 from tests.ranks import run_processes, run_threads
 
 
@@ -30,6 +31,11 @@ class Rows(unittest.TestCase):
         self.assertEqual(set(drawn[1]), set(numbers))
         for array, rows in zip(arrays, drawn, strict=True):
             self.assertEqual((rows.dtype, rows.tolist()), (array.dtype, array[drawn[1]].tolist()))
+
+    def test_that_vary_keep_the_padding_of_their_records(self):
+        records = numpy.arange(1, 49, dtype="u1").view(numpy.dtype([("kind", "u1"), ("mass", "f8")], align=True))
+        copy = Field(gossamer.Varying(records)).copy_of_one(records.ctypes.data, len(records))
+        self.assertEqual((copy.dtype, copy.view("u1").tolist()), (records.dtype, list(range(1, 49))))
 
     def test_of_pytorch_come_back_with_their_types_and_shapes(self):
         labels = torch.arange(5)

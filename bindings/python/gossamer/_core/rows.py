@@ -129,7 +129,7 @@ class Field:
         """Copies one array out of the library's memory. `extent` counts only if the array varies."""
         import numpy
 
-        if self._device is None:
+        if self._device is None and self._dtype.names is None:  # NumPy does not copy the padding of a record.
             shape = (extent, *self._shape) if self.varies else self._shape
             return numpy.ndarray(shape, self._dtype, _Memory.from_address(address or 0)).copy()
         count = extent if self.varies else 1

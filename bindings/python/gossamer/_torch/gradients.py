@@ -7,7 +7,7 @@ from typing import Any, Optional
 
 import torch
 
-from .._checks.replicas import expect_all_or_none_weighted, real, reals
+from .._checks.replicas import expect_all_or_none_weighted, real
 from .._core.arrays import View
 from .._core.communicator import Comm
 from .._core.errors import refuse
@@ -51,7 +51,7 @@ class Gradients:
             id(parameter): gradient if contributes and gradient is not None else torch.zeros_like(parameter)
             for parameter, gradient in zip(self._parameters, own)
         }
-        large = reals(gradients[id(each)] for _, each in self._large)
+        large = [real(gradients[id(each)]) for _, each in self._large]
         copies = [each.contiguous() for each in large]
         for vector in self._vectors:
             vector.read([gradients[id(each)] for each in vector.parameters])
@@ -64,8 +64,7 @@ class Gradients:
         tally = self._notes.collect()
         total_weight = None if request is None else request.wait()
         for gradient, copy in zip(large, copies):
-            if copy is not gradient:
-                gradient.detach().copy_(copy)
+            gradient.copy_(copy)  # Even onto itself, so that autograd notices the change.
         for vector in self._vectors:
             vector.write([gradients[id(each)] for each in vector.parameters])
         ranks, idle = tally.notes.ranks, tally.notes.idle

@@ -47,7 +47,7 @@ class _Sent(NamedTuple):
     def is_outdated_by(self, gradient: Any) -> bool:
         if gradient is not self.gradient or gradient._version != self.version:
             return True
-        return bool(_fingerprint(_dense(gradient)) != self.fingerprint)
+        return bool(_fingerprint(_dense(gradient).to(self.copy.device)) != self.fingerprint)
 
 
 class Gradients(Tensors):

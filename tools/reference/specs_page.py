@@ -18,27 +18,22 @@ class Registry(NamedTuple):
     introduction: str
 
 
-INTRODUCTION = """This page lists everything that a configuration can name, with defaults and valid values.
-`gossamer info --all` prints the same for the version that you have installed. n is the number of ranks.
+INTRODUCTION = """This page lists everything that a [configuration](../configuration.md) can name, with defaults and
+valid values. `gossamer info --all` prints the same for the version that you have installed. n is the number of ranks.
 
-A *configuration* is a string of space-separated `key=value` pairs. Some values are *specs*: a name, optionally followed
-by a colon and comma-separated *options*.
+Some values are *specs*: a name, optionally followed by a colon and comma-separated *options*. This page shows each
+option with its default.
 
 ```config
 codec=topk:ratio=0.05,values=fp16 topology=hypercube timeout=60
 ```"""
 
-KEYS = """Most jobs need only the first eight keys. The environment variable `GOSSAMER_<KEY>` overrides a key of the
-program's [configuration](../configuration.md)."""
+KEYS = "Most jobs need only the first eight keys."
 
-AFTER_KEYS = """If ranks differ in a key marked "yes", they get `GOSS_ERR_MISMATCH`, which names that key.
-Ranks that differ in `job`, `bootstrap` or `port` do not find each other at all."""
-
-#: Whether a key must be the same on all ranks, where the answer is not "yes". See Config::common().
-SAMENESS = {
-    "no": "timeout secret_file interface log threads progress device trace meet",
-    "whether it is set": "report",
-}
+#: See Config::common().
+AFTER_KEYS = """Ranks may differ in `timeout`, `secret_file`, `interface`, `log`, `threads`, `progress`, `device`,
+`trace` and `meet`, and in the value of `report` if all of them set it. Ranks that differ in `job`, `bootstrap` or
+`port` do not find each other. Any other difference gives `GOSS_ERR_MISMATCH`, which names the key."""
 
 #: The page that explains a key.
 PAGES = {
@@ -58,13 +53,14 @@ PAGES = {
     "clusters": "bootstrap",
 }
 
-#: The registry lists the codecs by family. A family begins with this codec.
+#: The registries list their specs by family. A family begins with this spec.
 FAMILIES = {
     "identity": "Quantisation",
     "terngrad": "Integer sums",
     "topk": "Sparsification",
     "randomk": "Projection",
     "powersgd": "Low rank",
+    "exponential": "Gossip graphs",
 }
 
 RULES_HEADING = "Features that do not go together"
@@ -104,17 +100,13 @@ def prose(text: str) -> str:
     return markup.escaped(CODE.sub(r"`\g<0>`", text))
 
 
-def label_of(key: str, table: dict[str, str]) -> str | None:
-    return next((label for label, keys in table.items() if key in keys.split()), None)
-
-
 def key_row(key: Key) -> list[str]:
-    name, page = f"`{key['key']}`", label_of(key["key"], PAGES)
+    name = f"`{key['key']}`"
+    page = next((page for page, keys in PAGES.items() if key["key"] in keys.split()), None)
     return [
         f"[{name}](../{page}.md)" if page else name,
         f"`{key['default']}`" if key["default"] else "empty",
         prose(key["meaning"]),
-        label_of(key["key"], SAMENESS) or "yes",
     ]
 
 
@@ -137,36 +129,63 @@ def with_default(option: Key) -> str:
     return f"`{option['key']}={option['default']}`"
 
 
-def family_parts(entries: list[Entry], common: list[Key]) -> Iterator[str]:
-    """A table of specs, and a table of their options. Specs that share an option share its row."""
+def item(name: str, meaning: str, bullet: str = "- ") -> str:
+    return markup.paragraph(f"{name}: {prose(markup.sentence(meaning))}", bullet)
+
+
+def shared_options(entries: list[Entry]) -> dict[tuple[str, str], list[Entry]]:
+    """The entries that have an option, by its name and meaning, if they are several."""
+    users: dict[tuple[str, str], list[Entry]] = {}
+    for entry in entries:
+        for option in entry["keys"]:
+            users.setdefault((option["key"], option["meaning"]), []).append(entry)
+    return {option: each for option, each in users.items() if len(each) > 1}
+
+
+def family_parts(entries: list[Entry], above: list[Key]) -> Iterator[str]:
+    """A list of specs, each with its options. An option that they share is explained once, below the list, unless it
+    is one of those `above`."""
     names = [name_of(entry) for entry in entries]
-    specs = []
-    users: dict[tuple[str, str], list[str]] = {}  # by an option's name and meaning
-    for name, entry in zip(names, entries, strict=True):
-        own = [option for option in entry["keys"] if option not in common]
+    explained = {(option["key"], option["meaning"]) for option in above}
+    below = dict(sorted(shared_options(entries).keys() - explained))  # one meaning for each name
+    explained |= below.items()
+    lines = []
+    for entry in entries:
+        options = [option for option in entry["keys"] if option not in above]
+        own = [option for option in options if (option["key"], option["meaning"]) not in explained]
         form = re.sub(r"\[:\w+=.*", "", entry["name"])
-        specs.append([f"`{form}`", prose(markup.sentence(entry["summary"], names)), " ".join(map(with_default, own))])
-        for option in own:
-            if all(option["meaning"] != each["meaning"] for each in common):
-                users.setdefault((option["key"], option["meaning"]), []).append(f"`{name}`")
-    yield markup.table(["spec", "meaning", "options with their defaults"], specs)
-    rows = ([f"`{key}`", ", ".join(users[key, text]), prose(markup.sentence(text))] for key, text in sorted(users))
-    yield markup.table(["option", "of", "meaning"], rows)
+        summary = re.sub("^[Gg]ossip: ", "", entry["summary"])  # The heading says so.
+        text = f"**`{form}`**: {prose(markup.sentence(summary, names))}"
+        if shared := [with_default(option) for option in options if option not in own]:
+            text += f" Defaults: {', '.join(shared)}."
+        lines += [markup.paragraph(text, "- "), *(item(with_default(each), each["meaning"], "  - ") for each in own)]
+    yield "\n".join(lines)
+    if below:
+        yield "Shared options:"
+        yield "\n".join(item(f"`{key}`", meaning) for key, meaning in below.items())
 
 
 def registry_parts(registry: Registry, entries: list[Entry]) -> Iterator[str]:
     yield f"## {registry.heading}"
     yield registry.introduction
     common = common_options(entries)
+    above = list(common)  # and their meanings under some of the specs
     if common:
-        yield "All of these specs have the following options, which the tables below repeat only where they differ."
-        rows = ([with_default(each), prose(markup.sentence(each["meaning"]))] for each in common)
-        yield markup.table(["option with its default", "meaning"], rows)
+        yield "All of these specs have the following options, which the lists below repeat only where they differ."
+        lines = []
+        for option in common:
+            lines.append(item(with_default(option), option["meaning"]))
+            for (key, meaning), users in shared_options(entries).items():
+                if key == option["key"] and meaning != option["meaning"]:
+                    names = ", ".join(f"`{name_of(user)}`" for user in users)
+                    lines.append(item(f"Under {names}", meaning, "  - "))
+                    above.append(option | {"meaning": meaning})
+        yield "\n".join(lines)
     starts = [i for i, entry in enumerate(entries) if i == 0 or entry["name"] in FAMILIES]
     for start, end in itertools.pairwise([*starts, len(entries)]):
         if family := FAMILIES.get(entries[start]["name"]):
             yield f"### {family}"
-        yield from family_parts(entries[start:end], common)
+        yield from family_parts(entries[start:end], above)
 
 
 def python_rules() -> Iterator[dict[str, str]]:
@@ -186,8 +205,8 @@ def parts(gossamer: pathlib.Path) -> Iterator[str]:
     yield "\n".join(f"- [{heading}]({markup.anchor(heading)})" for heading in headings)
     yield "## Keys"
     yield KEYS
-    yield markup.table(["key", "default", "meaning", "same on all ranks"], map(key_row, info["configuration"]))
-    yield AFTER_KEYS
+    yield markup.table(["key", "default", "meaning"], map(key_row, info["configuration"]))
+    yield markup.paragraph(AFTER_KEYS)
     for registry in REGISTRIES:
         yield from registry_parts(registry, info[registry.member])
     yield f"## {RULES_HEADING}"

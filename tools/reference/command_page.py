@@ -11,7 +11,9 @@ COLUMN = 30  # in which a description begins, on a line of its own if the option
 
 INTRODUCTION = """The `gossamer` command measures the library on your machines, and advises on a configuration. It is
 installed with the library. `gossamer SUBCOMMAND --help` prints the options of the version that you have installed.
-Sizes, rates, durations and counts [take units](../configuration.md#units)."""
+Sizes, rates, durations and counts [take units](../configuration.md#units). A plain number means GB/s for a rate,
+microseconds for `--latency`, and seconds for other durations. If two arguments exclude each other, the later one in the
+tables says so."""
 
 ENTRY = re.compile(rf"^  (\S.*)\n((?: {{{COLUMN}}}.*\n)*)", re.M)
 TYPES = {"COUNT": "integer"}
@@ -26,16 +28,16 @@ def cut(first: str, further: str) -> list[str]:
     return [first, *lines]
 
 
-def read_help(*command: str | pathlib.Path) -> tuple[str, str, dict[str, Section]]:
-    """The summary, the line of usage, and the sections by their titles."""
+def read_help(*command: str | pathlib.Path) -> tuple[str, dict[str, Section]]:
+    """The summary, and the sections by their titles."""
     printed = subprocess.run([*command, "--help"], check=True, stdout=subprocess.PIPE, encoding="utf-8").stdout
-    summary, usage, rest = printed.split("\n", 2)
+    summary, _usage, rest = printed.split("\n", 2)
     sections = {}
     for title, body in re.findall(r"^(\S.*):\n((?:  .*\n)+)", rest, re.M):
         entries = [[first] if title == "Examples" else cut(first, further) for first, further in ENTRY.findall(body)]
         if listed := [entry for entry in entries if entry[0] != "-h,--help"]:
             sections[title] = listed
-    return summary, re.sub(r"^Usage: \S+", "gossamer", usage), sections
+    return summary, sections
 
 
 def quoted(words: list[str]) -> str:
@@ -46,7 +48,13 @@ def prose(text: str) -> str:
     return markup.escaped(re.sub(r"--[\w-]+", r"`\g<0>`", text))
 
 
-def row(left: str, description: str, facts: str = "") -> list[str]:
+def plain_unit(names: str, kind: str) -> str | None:
+    """As the introduction gives it."""
+    return "microseconds" if names == "--latency" else {"RATE": "GB/s", "DURATION": "seconds"}.get(kind)
+
+
+def row(earlier: set[str], left: str, description: str, facts: str = "") -> list[str]:
+    """`earlier` has the names of the subcommand's arguments above this one, and gets this one's."""
     names, _, kind = left.removesuffix(" ...").partition(" ")
     value, default, meaning = TYPES.get(kind, kind.lower()), "", [prose(markup.sentence(description, ["openmpi"]))]
     for fact in filter(None, facts[1:-1].split("; ")):
@@ -56,34 +64,35 @@ def row(left: str, description: str, facts: str = "") -> list[str]:
             default = quoted([fact.removeprefix("default ")])
         elif re.fullmatch(r"\d\S* to \S+", fact):
             value += f", {fact}"
-        else:
+        elif fact.startswith("not with "):
+            if others := [each for each in fact.removeprefix("not with ").split(", ") if each in earlier]:
+                meaning.append(prose(f"Not with {', '.join(others)}."))
+        elif fact != f"a plain number is {plain_unit(names, kind)}":
             meaning.append(prose(fact[0].upper() + fact[1:]) + ".")
+    earlier.update(names.split(","))
     return [quoted(names.split(",")), value, default, " ".join(meaning)]
 
 
 def subcommand_parts(gossamer: pathlib.Path, name: str) -> Iterator[str]:
-    summary, usage, sections = read_help(gossamer, name)
+    summary, sections = read_help(gossamer, name)
     yield f"## gossamer {name}"
-    if "Positionals" in sections:
-        yield markup.code(usage, "sh", "the form of the command")
     yield markup.paragraph(prose(markup.sentence(summary)))
     examples = "\n".join(line for (line,) in sections.pop("Examples"))
     yield markup.code(examples, "sh", "tools.command runs those without mpirun")
-    for title, options in sections.items():
-        if title not in ("Options", "Positionals"):
+    untitled = [*sections.pop("Positionals", []), *sections.pop("Options", [])]
+    earlier: set[str] = set()
+    for title, arguments in {"": untitled, **sections}.items():
+        if title:
             yield f"### {title}"
-        heading = ["argument" if title == "Positionals" else "option", "value", "default", "meaning"]
-        yield markup.table(heading, (row(*option) for option in options))
+        if arguments:
+            yield markup.table(["argument", "value", "default", "meaning"], (row(earlier, *each) for each in arguments))
 
 
 def parts(gossamer: pathlib.Path) -> Iterator[str]:
-    subcommands = read_help(gossamer)[2]["Subcommands"]
+    subcommands = read_help(gossamer)[1]["Subcommands"]
     yield "# The gossamer command"
     yield INTRODUCTION
-    rows = [
-        [f"[`{name}`](#gossamer-{name})", markup.escaped(re.split(r"[.:] ", summary)[0].rstrip("."))]
-        for name, summary in subcommands
-    ]
-    yield markup.table(["subcommand", "purpose"], rows)
+    links = (f"[`{name}`](#gossamer-{name})" for name, _ in subcommands)
+    yield markup.paragraph(f"The subcommands are {', '.join(links)}.")
     for name, _ in subcommands:
         yield from subcommand_parts(gossamer, name)

@@ -91,6 +91,10 @@ class Package:
         return {name for name in names if not name.startswith("_")}
 
     def _find(self, module: Module, name: str) -> Definition | None:
+        submodule, _, member = name.rpartition(".")  # as in strategy.Outer
+        for source, alias in module.imports():
+            if (alias.asname or alias.name) == submodule:
+                return self._find(self.module(f"{source}.{alias.name}"), member)
         for node in module.tree.body:
             if isinstance(node, ast.ClassDef | Function) and node.name == name:
                 return Definition(module, node)

@@ -22,8 +22,10 @@ class Outer(strategy.Outer, DDPStrategy):
 
     Args:
         config: Settings as text, as for `gossamer.torch.Outer`.
-        local: The names of parameters, buffers and layers that stay local to each rank.
-        keep: Further objects that a flush synchronises, as for `gossamer.torch.Outer`.
+        local: The names of parameters, buffers and layers that stay local to each rank. The names in the module's
+            `_ddp_params_and_buffers_to_ignore` count, too.
+        keep: Further objects that a flush synchronises, such as a moving average of the weights. Each needs
+            `state_dict()` and `load_state_dict()`.
         options: Further arguments of Lightning's `DDPStrategy`, such as `timeout`.
 
     Attributes:

@@ -40,8 +40,10 @@ class Outer(TrainerCallback):
     Args:
         trainer: The Trainer that gets this callback.
         config: Settings as text, as for `gossamer.torch.Outer`.
-        local: The names of parameters, buffers and layers that stay local to each rank.
-        keep: Further objects that a flush synchronises, as for `gossamer.torch.Outer`.
+        local: The names of parameters, buffers and layers that stay local to each rank. The names in the module's
+            `_ddp_params_and_buffers_to_ignore` count, too.
+        keep: Further objects that a flush synchronises, such as a moving average of the weights. Each needs
+            `state_dict()` and `load_state_dict()`.
 
     Attributes:
         outer: The `gossamer.torch.Outer` while a training runs, and otherwise None.

@@ -47,11 +47,13 @@ class Gossip(Outer):
         config: Settings as text, such as `mixing=pairwise` (docs/configuration.md). Unset keys get the defaults of
             gossip.
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
-        local: The names of parameters, buffers and layers that stay local to each rank.
-        keep: Further objects that a flush synchronises, such as a moving average of the weights.
+        local: The names of parameters, buffers and layers that stay local to each rank. The names in the module's
+            `_ddp_params_and_buffers_to_ignore` count, too.
+        keep: Further objects that a flush synchronises, such as a moving average of the weights. Each needs
+            `state_dict()` and `load_state_dict()`.
 
     Attributes:
-        comm: The `gossamer.Comm` that carries the rounds. It may carry other calls, too.
+        comm: The `gossamer.Comm` that carries the exchanges. It may carry other calls, too.
     """
 
     def __init__(

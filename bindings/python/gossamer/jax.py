@@ -1,12 +1,4 @@
-"""Averaged gradients in JAX, also inside jax.jit (docs/keras.md#jax):
-
-weights = gossamer.jax.broadcast(comm, weights)
-average = gossamer.jax.Average(comm, weights)
-
-@jax.jit
-def step(weights, x, y):
-    return update(weights, average(jax.grad(loss)(weights, x, y), weights))
-"""
+"""Averaged gradients in JAX, also inside jax.jit (docs/keras.md#jax)."""
 
 from __future__ import annotations
 
@@ -67,8 +59,7 @@ def _report_of(weights: Sequence[Any]) -> Any:
 
 
 class Average(Tensors):
-    """A function from this rank's gradients to their mean over all ranks: `average(gradients)`. With
-    `average(gradients, weights)` the call also checks that all ranks still have the same weights.
+    """A function from this rank's gradients to their mean over all ranks: `average(gradients)`.
 
     All ranks make the function together, and call it equally often. The codec state is outside of JAX's arrays: save
     `state_dict()` with the weights.

@@ -17,8 +17,7 @@ class Outer(strategy.Outer, DDPStrategy):
     """A strategy by which the ranks take outer steps, instead of averaging their gradients in every step.
 
     A batch counts as one step if any optimiser has made a step in it. If the module moves its weights without
-    Lightning's optimisers, each batch counts. The ranks flush before each validation, before each checkpoint and at the
-    end. A checkpoint resumes on any number of ranks (docs/pytorch.md#checkpoints-of-trainers).
+    Lightning's optimisers, each batch counts. See docs/outer_steps.md#hugging-face-and-lightning.
 
     Args:
         config: Settings as text, as for `gossamer.torch.Outer`.
@@ -29,8 +28,8 @@ class Outer(strategy.Outer, DDPStrategy):
         options: Further arguments of Lightning's `DDPStrategy`, such as `timeout`.
 
     Attributes:
-        outer: The `gossamer.torch.Outer` while `fit` runs, and otherwise None.
-        stats: The `gossamer.Stats` of the last `fit` that has ended.
+        outer: The `gossamer.torch.Outer` while a training runs, and otherwise None.
+        stats: The `gossamer.Stats` of the last training that has ended.
     """
 
     _package = lightning.pytorch

@@ -1,7 +1,4 @@
-"""Outer steps for programs that import Lightning under its other name:
-
-trainer = pytorch_lightning.Trainer(strategy=gossamer.pytorch_lightning.Outer("every=30 codec=int4"))
-"""
+"""Outer steps for programs that import Lightning under its other name."""
 
 from __future__ import annotations
 

@@ -1,11 +1,8 @@
-"""PyTorch's DistributedDataParallel with compressed gradients:
+"""Training in PyTorch (docs/pytorch.md).
 
-    state = gossamer.torch.State(ddp.module, "codec=int8")
-    ddp.register_comm_hook(state, gossamer.torch.hook)
-
-`Outer` takes local steps with periodic exchanges, in place of DistributedDataParallel, and `Gossip` mixes models
-with neighbours. `Group` keeps training when ranks die and join. `ShardedState` is for models that `fully_shard` has
-sharded.
+`State` and `hook` compress the gradients of DistributedDataParallel, and `ShardedState` those of `fully_shard`. `Outer`
+takes local steps with periodic exchanges, `Gossip` mixes models with neighbours, and `Group` keeps training when ranks
+die and join.
 
 Importing this module also makes torch.distributed.init_process_group("gossamer") work, as PyTorch 2 does by itself.
 """
@@ -67,18 +64,12 @@ def _stale(change: str) -> Error:
 class State(Stateful):
     """What `hook` needs to average a module's gradients: a communicator, and a tensor for each large parameter.
 
-    All ranks make the state together, and register it on their DistributedDataParallel (docs/pytorch.md)::
-
-        state = gossamer.torch.State(ddp.module, "codec=int8")
-        ddp.register_comm_hook(state, gossamer.torch.hook)
-
-    If the gradients of one rank are not finite, the gradients of all ranks become NaN (`nonfinite=spread`), and a
-    GradScaler skips the step. The ranks compare their parameters every 100 steps; `backward()` raises an `Error` that
-    names a parameter and a rank if they have drifted apart.
+    All ranks make the state together, and pass it to `register_comm_hook` of their DistributedDataParallel, with `hook`
+    (docs/pytorch.md#distributeddataparallel).
 
     Args:
         module: The model inside DistributedDataParallel.
-        config: Settings as text (docs/configuration.md).
+        config: Settings as text (docs/configuration.md). The default here is `nonfinite=spread`, for a GradScaler.
         group: The process group of the DistributedDataParallel. The default is all ranks.
         codecs: Codecs by the names of parameters, as `{"*.embedding.weight": "topk:ratio=0.01", "*": "int8"}`. The
             first matching pattern wins. Other parameters get the codec in `config`. A parameter whose shape the codec
@@ -288,8 +279,7 @@ class State(Stateful):
 
 
 def hook(state: State, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
-    """The communication hook: pass it to `DistributedDataParallel.register_comm_hook`, with a `State`. It replaces the
-    gradients by their mean over all ranks."""
+    """The communication hook for a `State`. It replaces the gradients by their mean over all ranks."""
     if isinstance(bucket, tuple):
         return torch.compiler.disable(state._average_now)(*bucket)
     future = state._start(bucket)

@@ -1,7 +1,4 @@
-"""Outer steps for Hugging Face's Trainer:
-
-trainer.add_callback(gossamer.transformers.Outer(trainer, "every=30 codec=int4"))
-"""
+"""Outer steps for Hugging Face's Trainer (docs/outer_steps.md#hugging-face-and-lightning)."""
 
 from __future__ import annotations
 
@@ -33,9 +30,8 @@ _STATE, _LOCAL_LAYERS = "gossamer_outer.pt", "gossamer_local_layers.pt"  # files
 class Outer(TrainerCallback):
     """A callback by which the ranks take outer steps, instead of averaging their gradients in every step.
 
-    The ranks flush before each evaluation, before each checkpoint and at the end. Each checkpoint gets the file
-    `gossamer_outer.pt`, and resumes on any number of ranks (docs/pytorch.md#checkpoints-of-trainers). This callback
-    runs before the program's other callbacks.
+    Pass it to `trainer.add_callback`. It runs before the program's other callbacks, and adds the file
+    `gossamer_outer.pt` to each checkpoint (docs/pytorch.md#checkpoints-of-trainers).
 
     Args:
         trainer: The Trainer that gets this callback.

@@ -167,8 +167,7 @@ def even_rows(rows: int, ranks: int) -> list[int]:
 class Comm(Closing):
     """A communicator: the ranks that average arrays, and their connections.
 
-    config: settings as text, "codec=int8 topology=ring"; see docs/configuration.md. GOSSAMER_<KEY> in the environment
-    overrides a key.
+    config: settings as text, "codec=int8 topology=ring"; see docs/configuration.md.
     group: how the ranks find each other: an mpi4py communicator, a torch process group, whose timeout counts unless
     config names one, or (rank, size, allgather). None: all ranks, by torch.distributed if the program has initialised
     it, otherwise by the environment that torchrun, mpirun or srun sets.

@@ -93,9 +93,7 @@ class PoolInfo(NamedTuple):
 
 class Pool(Closing):
     """Samples of all ranks and all times: see `Comm.pool`. A row is one sample, and may have several arrays of NumPy or
-    PyTorch. `len(pool)` is the number of rows that this rank keeps.
-
-    Any threads may use a pool at the same time. Other processes cannot, such as the workers of a `DataLoader`."""
+    PyTorch. `len(pool)` is the number of rows that this rank keeps. A pool is thread-safe (docs/pool.md)."""
 
     def __init__(self, comm: Comm, row: Sequence[Any], capacity: int, keep: str, how: Streaming = _LOCK_STEP) -> None:
         self._comm: Optional[Comm] = comm
@@ -255,9 +253,9 @@ class Pool(Closing):
             self._calls.pop()
 
     def finish(self) -> None:
-        """Ends this rank's part in a stream. When all givers or all trainers have finished, the stream ends for the
-        other side. A giver waits until its rows have arrived, and a trainer until all givers of the communicator have
-        finished. Of several streams on one communicator, only the last to be finished waits, for all of them."""
+        """Ends this rank's part in a stream (docs/streams.md#the-end). A giver waits until its rows have arrived, and a
+        trainer until all givers of the communicator have finished. Of several streams on one communicator, only the
+        last to be finished waits, for all of them."""
         self._call(library.goss_pool_finish)
         if self._comm is not None:
             self._comm._open_streams.discard(self)

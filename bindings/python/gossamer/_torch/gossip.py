@@ -28,24 +28,14 @@ _WITHOUT_ROUNDS = {"every": "1", "period": "none", "outer": "none"}
 class Gossip(Outer):
     """Ranks train their own copies of a module, and mix them with a few neighbours after each step.
 
-    Use it in place of DistributedDataParallel (docs/gossip.md)::
-
-        gossip = gossamer.torch.Gossip(model, optimizer)
-        for batch in batches:
-            ...
-            optimizer.step()
-            gossip.step()
-        gossip.flush()
-
-    All ranks make the object together, and begin with the parameters and buffers of rank 0. The class has all methods
-    of `Outer`. Under push-sum it divides each step by the rank's weight. Under `mixing=pairwise` a step waits for no
-    other rank, and the ranks may make unequally many steps. Call `flush` on all ranks after you have loaded weights.
+    Use it like `Outer`, in place of DistributedDataParallel (docs/gossip.md): call `step` after each step of the
+    optimiser, and `flush` at the end and after loading weights. Under `mixing=pairwise` the ranks may make unequally
+    many steps.
 
     Args:
         module: The model, without DistributedDataParallel and FSDP2.
-        optimizer: The module's optimiser, or a list of its optimisers. The ranks share Adam's second moments.
-        config: Settings as text, such as `mixing=pairwise` (docs/configuration.md). Unset keys get the defaults of
-            gossip.
+        optimizer: The module's optimiser, or a list of its optimisers.
+        config: Settings as text. Unset keys get the defaults of gossip (docs/configuration.md#defaults).
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
         local: The names of parameters, buffers and layers that stay local to each rank. The names in the module's
             `_ddp_params_and_buffers_to_ignore` count, too.

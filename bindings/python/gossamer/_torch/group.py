@@ -32,17 +32,9 @@ from .selection import expect_known
 class Group(Stateful):
     """Fault-tolerant, elastic training: ranks may die, and new ranks may join.
 
-    Use it in place of DistributedDataParallel where machines come and go (docs/fault_tolerance.md)::
-
-        with gossamer.torch.Group(model, optimizer, "codec=int8") as group:
-            for step in group.steps(10_000):
-                loss_of(model, batches[step.batch]).backward()
-                group.average()
-                optimizer.step()
-                optimizer.zero_grad()
-
-    The founders begin with the parameters, buffers, optimiser and kept objects of rank 0. A newcomer gets those of the
-    members. The members compare their parameters every 100 steps, and a member that has drifted raises an `Error`.
+    Use it in place of DistributedDataParallel (docs/fault_tolerance.md): loop over `steps`, and call `average` between
+    the backward pass and the optimiser's step. The founders begin with the parameters, buffers, optimiser and kept
+    objects of rank 0. A newcomer gets those of the members.
 
     Args:
         module: The model, without DistributedDataParallel around it.
@@ -54,7 +46,8 @@ class Group(Stateful):
         keep: Further objects that are identical on all members, such as a learning rate scheduler. Each needs
             `state_dict()` and `load_state_dict()`.
         weighted: Whether the members give `average` a weight in each step. All members must pass the same value.
-        local: The names of parameters, buffers and layers that stay local to each member, as for `Outer`.
+        local: The names of parameters, buffers and layers that stay local to each rank. The names in the module's
+            `_ddp_params_and_buffers_to_ignore` count, too.
 
     Attributes:
         comm: The `gossamer.Comm` of the group.
@@ -138,8 +131,7 @@ class Group(Stateful):
         self._member.flush()
 
     def reset(self) -> None:
-        """Declares that the program has overwritten the parameters, as `Outer.reset` does. `load_state_dict` of the
-        module needs no such call."""
+        """Declares that the program has overwritten the parameters, as `Outer.reset` does."""
         self._member.reset()
 
     def state_dict(self) -> dict[str, Any]:

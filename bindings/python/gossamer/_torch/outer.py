@@ -68,28 +68,15 @@ class _ReplicasSteps:
 class Outer(Stateful):
     """Ranks train their own copies of a module, and periodically average their deltas.
 
-    Use it in place of DistributedDataParallel where the network is slow (docs/outer_steps.md)::
-
-        outer = gossamer.torch.Outer(model, "every=30 codec=int4", optimizer=optimizer)
-        for batch in batches:
-            ...
-            optimizer.step()
-            outer.step()
-        outer.flush()
-
-    All ranks make the object together, and begin with the parameters and buffers of rank 0. The program may load
-    weights, and freeze, unfreeze, replace or cast layers, at any time: the next exchange then restarts the outer
-    optimiser.
+    Use it in place of DistributedDataParallel (docs/outer_steps.md). All ranks make the object together, and begin with
+    the parameters and buffers of rank 0. Call `step` after each step of the optimiser, and `flush` at the end.
 
     Args:
         module: The model. DistributedDataParallel or FSDP2 may join the ranks of an island.
-        config: Settings as text (docs/configuration.md). Unset keys get the defaults of outer steps: `every=30`,
-            `outer=adaptive` and `int4`.
+        config: Settings as text. Unset keys get the defaults of outer steps (docs/configuration.md#defaults).
         group: How the ranks find each other, as for `gossamer.Comm`. A process without a launcher is a single rank.
-        optimizer: The module's optimiser, or a list of its optimisers. What they train outside the module is
-            exchanged, too. Their master weights get the results of the exchanges. The ranks share Adam's second
-            moments, and clear all moments after a NaN. Without the argument `Outer` searches the process for the
-            optimisers.
+        optimizer: The module's optimiser, or a list of its optimisers (docs/pytorch.md#optimisers). Without the
+            argument `Outer` searches the process for them.
         local: The names of parameters, buffers and layers that stay local to each rank. The names in the module's
             `_ddp_params_and_buffers_to_ignore` count, too.
         keep: Further objects that a flush synchronises, such as a moving average of the weights. Each needs
@@ -157,7 +144,8 @@ class Outer(Stateful):
         under `period=` until `steps` is the same multiple of `every`.
 
         A rank whose weights have NaN or Inf warns, drops its steps since the last exchange, and gets the common model.
-        If that happens in ten exchanges in a row, the rank raises an `Error` with the status NUMERIC.
+        If that happens in ten exchanges in a row, the rank raises an `Error` with the status NUMERIC. After a NaN the
+        ranks clear all moments of their optimisers.
         """
         self._first_step.end()
         self._masters.check()
@@ -170,9 +158,9 @@ class Outer(Stateful):
 
     def flush(self) -> None:
         """Gives all ranks the same model: the mean of their parameters, as far as the codec carries it, statistics of
-        batch norms that fit these parameters, and the other buffers of rank 0. Frozen parameters and kept objects that
-        differ get their mean. All ranks call it in the same step, before the model is evaluated or saved, and after the
-        last step. The end of a `with` block flushes if a step has come since, unless an exception ends the block."""
+        batch norms that fit these parameters, and the other buffers of rank 0 (docs/pytorch.md#what-is-exchanged). All
+        ranks call it in the same step, before the model is evaluated or saved, and after the last step. The end of a
+        `with` block flushes if a step has come since, unless an exception ends the block."""
         self._first_step.end()
         self._has_stepped = False
         with self._exchanging():
@@ -182,9 +170,8 @@ class Outer(Stateful):
 
     def reset(self) -> None:
         """Declares that the program has overwritten the parameters, so that the next exchange restarts from them,
-        without momentum. `load_state_dict` of the module needs no such call. If only some ranks call it, all ranks get
-        the parameters of the first of those. Under gossip with neighbours all ranks must call it, unless `flush` comes
-        next."""
+        without momentum (docs/pytorch.md#changing-the-model). If only some ranks call it, all ranks get the parameters
+        of the first of those. Under gossip with neighbours all ranks must call it, unless `flush` comes next."""
         self._island.reshard()
         self._weights.loaded_about = {}
         self._steps.reset()

@@ -1,7 +1,4 @@
-"""Horovod's calls for Keras 3, under any backend (docs/horovod.md):
-
-    import gossamer.horovod.keras as hvd
-"""
+"""Horovod's calls for Keras 3, under any backend: import this module as `hvd` (docs/horovod.md)."""
 
 from __future__ import annotations
 

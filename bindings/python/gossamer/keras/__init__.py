@@ -1,8 +1,4 @@
-"""Keras 3 on several ranks, under TensorFlow, JAX or PyTorch (docs/keras.md):
-
-model.compile(gossamer.keras.average(keras.optimizers.Adam(), "codec=int8"), "mse")
-model.fit(x, y, callbacks=[gossamer.keras.SameStart(), gossamer.keras.MeanMetrics()])
-"""
+"""Keras 3 on several ranks, under TensorFlow, JAX or PyTorch (docs/keras.md)."""
 
 from ._callbacks import MeanMetrics, SameStart
 from ._optimizer import State, average, state_of

@@ -35,11 +35,8 @@ _numbers = itertools.count(1)  # of the optimisers that this process has connect
 
 def average(optimizer: Any, config: str = "", group: Group = None) -> Any:
     """Returns the same optimiser, which now averages the gradients over all ranks before it clips and applies them.
-    All ranks call this together.
-
-    Under the policy mixed_float16 the result is a LossScaleOptimizer around the optimiser, as `compile` would make it,
-    unless the optimiser is built already. Saved models have the plain optimiser: after `load_model` call
-    `average(model.optimizer)`.
+    All ranks call this together. Under the policy mixed_float16 the result is a LossScaleOptimizer around the
+    optimiser, unless that is built already (docs/keras.md).
 
     optimizer: an optimiser of Keras, or its name.
     config: the configuration, such as "codec=int8" (docs/configuration.md). The default here is nonfinite=spread.

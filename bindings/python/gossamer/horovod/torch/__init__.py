@@ -1,7 +1,4 @@
-"""Horovod's calls for PyTorch (docs/horovod.md):
-
-    import gossamer.horovod.torch as hvd
-"""
+"""Horovod's calls for PyTorch: import this module as `hvd` (docs/horovod.md)."""
 
 from __future__ import annotations
 

@@ -214,5 +214,8 @@ def parts(gossamer: pathlib.Path) -> Iterator[str]:
     conflicts: dict[tuple[str, str], list[str]] = {}
     for rule in [*info["rules"], *python_rules()]:
         conflicts.setdefault((rule["refuses"], rule["first"]), []).append(prose(rule["second"]))
-    rows = ([f"`{call}`", prose(feature), "; ".join(others)] for (call, feature), others in conflicts.items())
+    features: dict[tuple[str, str], list[str]] = {}  # Those of a call that have the same conflicts share a row.
+    for (call, feature), others in conflicts.items():
+        features.setdefault((call, "; ".join(others)), []).append(prose(feature))
+    rows = ([f"`{call}`", "; ".join(each), others] for (call, others), each in features.items())
     yield markup.table(["refused call", "feature", "conflicts with"], rows)

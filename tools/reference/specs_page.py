@@ -66,7 +66,8 @@ FAMILIES = {
 RULES_HEADING = "Features that do not go together"
 RULES = """Two keys that can never work together make `goss_comm_create` fail with `GOSS_ERR_ARGUMENT`. The other rules
 refuse only one kind of call, with `GOSS_ERR_UNSUPPORTED`, and the same tensor still takes the other calls. A refused
-call sends nothing and changes nothing. The last rows name Python's classes, which raise a `gossamer.Error`."""
+call sends nothing and changes nothing. The last rows name Python's classes, which raise a `gossamer.Error`.
+Semicolons separate alternatives."""
 PYTHON_RULES = pathlib.Path(__file__).resolve().parents[2] / "bindings/python/gossamer/_training/rules.py"
 
 REGISTRIES = [

@@ -28,9 +28,9 @@ _WITHOUT_ROUNDS = {"every": "1", "period": "none", "outer": "none"}
 class Gossip(Outer):
     """Ranks train their own copies of a module, and mix them with a few neighbours after each step.
 
-    Use it like `Outer`, in place of DistributedDataParallel (docs/gossip.md): call `step` after each step of the
-    optimiser, and `flush` at the end and after loading weights. Under `mixing=pairwise` the ranks may make unequally
-    many steps.
+    Use it in place of DistributedDataParallel (docs/gossip.md). All ranks make the object together, and begin with the
+    parameters and buffers of rank 0. Call `step` after each step of the optimiser, and `flush` at the end and after
+    loading weights. Under `mixing=pairwise` the ranks may make unequally many steps.
 
     Args:
         module: The model, without DistributedDataParallel and FSDP2.

@@ -278,6 +278,22 @@ static void not_a_number(goss_comm* comm) {
   goss_tensor_destroy(tensor);
 }
 
+static void roundings(void) {
+  const float values[] = {1.001F, -2};
+  const uint16_t halves[] = {0x3F80, 0xC000}; /* 1 and -2 as bfloat16 */
+  int are = 0;
+  OK(goss_are_rounded(values, halves, 2, GOSS_BFLOAT16, &are));
+  TRUE(are == 1);
+  OK(goss_are_rounded(values, halves, 2, GOSS_FLOAT16, &are));
+  TRUE(are == 0);
+  OK(goss_are_rounded(NULL, NULL, 0, GOSS_BFLOAT16, &are));
+  TRUE(are == 1);
+  REFUSED(goss_are_rounded(values, halves, 1, GOSS_FLOAT32, &are));
+  REFUSED(goss_are_rounded(NULL, halves, 1, GOSS_FLOAT16, &are));
+  REFUSED(goss_are_rounded(values, NULL, 1, GOSS_FLOAT16, &are));
+  REFUSED(goss_are_rounded(values, halves, 1, GOSS_BFLOAT16, NULL));
+}
+
 /* Saves a state, makes a call, loads the state and repeats the call: both calls give the same bits. */
 static void state_of_tensors(goss_comm* comm) {
   static float first[COUNT], again[COUNT], residual[COUNT];
@@ -330,13 +346,6 @@ static void state_of_tensors(goss_comm* comm) {
   REFUSED(goss_fingerprint(residual, 1, 4, NULL));
   OK(goss_fingerprint(NULL, 0, 4, &fingerprint));
   TRUE(fingerprint == 0);
-  int are_rounded = 0;
-  REFUSED(goss_are_rounded(residual, residual, 1, GOSS_FLOAT32, &are_rounded));
-  REFUSED(goss_are_rounded(NULL, residual, 1, GOSS_FLOAT16, &are_rounded));
-  REFUSED(goss_are_rounded(residual, NULL, 1, GOSS_FLOAT16, &are_rounded));
-  REFUSED(goss_are_rounded(residual, residual, 1, GOSS_BFLOAT16, NULL));
-  OK(goss_are_rounded(NULL, NULL, 0, GOSS_BFLOAT16, &are_rounded));
-  TRUE(are_rounded == 1);
   TRUE(goss_moments_count(5, 7) - goss_moments_count(0, 0) == 12);
   OK(goss_tensor_residual(tensor, residual));
   for (int i = 0; i < COUNT; ++i) TRUE(residual[i] == 0);
@@ -449,6 +458,7 @@ int main(int argc, char** argv) {
   exact_calls(comm);
   refused_calls(comm);
   not_a_number(comm);
+  roundings();
   state_of_tensors(comm);
   statistics(comm);
   codec_alone();

@@ -1,8 +1,8 @@
 // What adapters to other languages need: their arrays have a type, which they compare with the tensor's.
 #include "base/interruption.hpp"
 #include "compress/kernels/fingerprint.hpp"
-#include "compress/rounding.hpp"
 #include "lib/api/guard.hpp"
+#include "lib/outer/rounding.hpp"
 #include "transport/ucx/loader.hpp"
 
 using namespace gossamer;

@@ -1,4 +1,4 @@
-#include "compress/rounding.hpp"
+#include "lib/outer/rounding.hpp"
 
 #include <algorithm>
 #include <array>

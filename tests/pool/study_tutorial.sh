@@ -13,7 +13,9 @@ work=$(mktemp -d)
 trap 'jobs -p | xargs -r kill || true; rm -rf "$work"' EXIT
 cd "$work"
 export GOSSAMER_LIBRARY=$library PYTHONPATH=$sources/bindings/python GOSSAMER_INTERFACE=lo HOME=$work
-two_ranks=(mpirun.openmpi --oversubscribe --bind-to none -n 2)
+# Launchers of Open MPI 4 that start together may race to make the same folder, so each gets a TMPDIR of its own.
+# shellcheck disable=SC2016  # The inner shell expands it.
+two_ranks=(sh -c 'TMPDIR=$(mktemp -d -p "$0") exec mpirun.openmpi --oversubscribe --bind-to none -n 2 "$@"' "$work")
 
 # solve STUDY: a run for each viscosity that comes in, four at a time.
 solve() { xargs -P 4 -n 1 "${two_ranks[@]}" "$solver" "$1"; }
